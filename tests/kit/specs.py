@@ -14,7 +14,6 @@ from shardwright.platforms.hosts.build_blueprint import blueprint
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
 from shardwright.platforms.hosts.engine_source import engine_install
 from shardwright.spec.model import (
-    AuthClients,
     ClusterSpec,
     Domain,
     EngineChoice,
@@ -25,11 +24,11 @@ from shardwright.spec.model import (
     Security,
     ServiceManager,
     Ssh,
-    Tls,
     UserSpec,
 )
 from shardwright.spec.mounts import MountSpec
 from shardwright.spec.sidecars import EXPORTER, Listen, Sidecar
+from shardwright.spec.tls_model import AuthClients, Tls
 
 NASTY = 'it\'s 100% "safe" #1 $HOME \\n `id` {{ pw }} {% x %} ünïcödé'
 BUNDLE = BundleFacts("/archives/valkey-9.1.2.tar.gz", "5e" * 32, "valkey", "9.1.2", "exit 0", "c0" * 32)

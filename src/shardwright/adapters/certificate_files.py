@@ -20,8 +20,9 @@ from shardwright.model.certificates import PODS, Certificates, Leaf
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import RENEW_DAYS, Fault, current_time, days_left, faults, new_ca, new_leaf
 from shardwright.spec.kubernetes import service_domain
-from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec, Tls
+from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.regular_files import read_regular
+from shardwright.spec.tls_model import Tls
 
 MOST_BYTES = 1 << 20
 CLIENT = "client"

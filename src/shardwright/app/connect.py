@@ -12,7 +12,8 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint, host_port
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.spec.model import AuthClients, UserSpec
+from shardwright.spec.model import UserSpec
+from shardwright.spec.tls_model import AuthClients
 
 
 @dataclass(frozen=True, slots=True)

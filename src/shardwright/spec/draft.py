@@ -25,18 +25,15 @@ from shardwright.spec.schema import (
     HostSection,
     KubernetesSection,
     NodeSection,
-    PasswordSection,
     PathsSection,
     PersistenceSection,
-    SecuritySection,
     SentinelSection,
     SpecSection,
     SshSection,
-    TlsSection,
-    UserSection,
     VolumeSection,
 )
 from shardwright.spec.section import Section
+from shardwright.spec.security_schema import PasswordSection, SecuritySection, TlsSection, UserSection
 from shardwright.spec.storage_schema import MountSection, StorageSection
 from shardwright.spec.yaml_lines import Document, Path, path_text
 

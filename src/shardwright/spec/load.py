@@ -30,7 +30,8 @@ from shardwright.spec.model import (
     UserSpec,
 )
 from shardwright.spec.regular_files import read_regular
-from shardwright.spec.schema import EngineSection, HostSection, PersistenceSection, SecuritySection
+from shardwright.spec.schema import EngineSection, HostSection, PersistenceSection
+from shardwright.spec.security_schema import SecuritySection
 from shardwright.spec.yaml_lines import read_yaml
 
 MAX_BYTES = 4 * 1024 * 1024

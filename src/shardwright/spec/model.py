@@ -16,6 +16,7 @@ from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.spec.mounts import MountSpec
 from shardwright.spec.sidecars import Sidecar
+from shardwright.spec.tls_model import Tls
 
 
 class Product(StrEnum):
@@ -214,38 +215,6 @@ class Security:
 
     def _first(self, role: Role) -> UserSpec:
         return next((user for user in self.others if user.role is role), self.default)
-
-
-class AuthClients(StrEnum):
-    """Whether clients need a certificate: the values of ``tls-auth-clients``. Cluster members always need one."""
-
-    YES = "yes"
-    OPTIONAL = "optional"
-    NO = "no"
-
-
-@dataclass(frozen=True, slots=True)
-class Tls:
-    """Encrypted connections. Paths are on the control machine.
-
-    `own`: directory of the CA that shardwright makes for the cluster. `ca`, `cert` and `key` are all given or all
-    empty; `{host}` in `cert` and `key` is the host's name. `secret`: for pods, name of the Secret with your certificate.
-    The TLS port is client port + `port_offset`. With `plain`, servers also accept clients without TLS.
-    """
-
-    own: str
-    ca: str = ""
-    cert: str = ""
-    key: str = ""
-    auth_clients: AuthClients = AuthClients.OPTIONAL
-    port_offset: int = 0
-    plain: bool = False
-    secret: str = ""
-
-    @property
-    def closes_client_port(self) -> bool:
-        """Whether servers listen only on their TLS port, and that differs from their client port."""
-        return bool(self.port_offset) and not self.plain
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,8 @@ from shardwright.spec.checks import ssh_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import Ssh
 from shardwright.spec.regular_files import read_regular
-from shardwright.spec.schema import EngineSection, PasswordSection, SecuritySection, SshSection, UserSection
+from shardwright.spec.schema import EngineSection, SshSection
+from shardwright.spec.security_schema import PasswordSection, SecuritySection, UserSection
 from shardwright.spec.yaml_lines import Path, path_text
 
 FIELDS = ("password", "previous", "retired")

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from shardwright.engines import Role
 from shardwright.spec.checks import ports_of
 from shardwright.spec.draft import Draft
-from shardwright.spec.schema import HostSection, SecuritySection, SentinelSection, SidecarSection, TlsSection
+from shardwright.spec.schema import HostSection, SentinelSection, SidecarSection
 from shardwright.spec.security import is_given
+from shardwright.spec.security_schema import SecuritySection, TlsSection
 from shardwright.spec.sentinel import PORT_DISTANCE
 from shardwright.spec.sidecars import Listen, Sidecar
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from shardwright.spec.checks import ports_of
 from shardwright.spec.draft import Draft
-from shardwright.spec.model import AuthClients, Tls
-from shardwright.spec.schema import KubernetesSection, TlsSection
+from shardwright.spec.schema import KubernetesSection
 from shardwright.spec.security import local_path
+from shardwright.spec.security_schema import TlsSection
+from shardwright.spec.tls_model import AuthClients, Tls
 
 OWN = "tls"
 """Directory of the CA that shardwright makes for a cluster, next to `cluster.yml`."""

@@ -15,8 +15,9 @@ from shardwright.model.secret import Secret
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import UserSpec
 from shardwright.spec.names import quoted
-from shardwright.spec.schema import EngineSection, SecuritySection, UserSection
+from shardwright.spec.schema import EngineSection
 from shardwright.spec.security import FIELDS, is_given, passwords
+from shardwright.spec.security_schema import SecuritySection, UserSection
 
 LINKS = "+replconf"
 """A replica that logged in as `default` keeps reporting its offset with REPLCONF. Without this right, limiting

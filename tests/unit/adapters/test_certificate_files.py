@@ -15,7 +15,8 @@ from shardwright.adapters import certificate_files
 from shardwright.adapters.certificate_files import certificates_in_secret, certificates_of
 from shardwright.errors import SpecError
 from shardwright.server.certificates import current_time
-from shardwright.spec.model import AuthClients, ClusterSpec, KubernetesSpec, Tls
+from shardwright.spec.model import ClusterSpec, KubernetesSpec
+from shardwright.spec.tls_model import AuthClients, Tls
 
 
 def made_in(directory: Path, auth: AuthClients = AuthClients.OPTIONAL) -> ClusterSpec:

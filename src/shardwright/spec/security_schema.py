@@ -1,0 +1,104 @@
+"""The fields of the sections `security`, `users` and `tls`. See `schema`."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
+from pydantic_core import PydanticCustomError
+
+from shardwright.engines import Role
+from shardwright.spec import names
+from shardwright.spec.names import refuse
+from shardwright.spec.section import PathText, Section
+from shardwright.spec.tls_model import AuthClients
+from shardwright.spec.user_rules import pattern, rule
+from shardwright.spec.value_limits import Between, word
+
+HostPath = Annotated[str, AfterValidator(names.host_path)]
+
+
+def _yes_no(value: Any) -> Any:
+    """Turns a truth value back into the word ``yes`` or ``no``."""
+    return ("no", "yes")[value] if isinstance(value, bool) else value
+
+
+def _secret_path(text: str) -> str:
+    try:
+        return names.path(text)
+    except PydanticCustomError:
+        found = f"text of {len(text)} characters, not shown"
+        raise refuse(
+            "path-malformed", found, "a path, of letters, digits and . _ / @ + ~ -", "not the password"
+        ) from None
+
+
+class PasswordSection(Section):
+    """The source of a password, never the password itself."""
+
+    env: Annotated[str, AfterValidator(names.variable_name)] = Field(default="", description="name of a variable")
+    file: Annotated[str, AfterValidator(_secret_path)] = Field(default="", description="path of a file")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _no_literal(cls, data: Any) -> Any:
+        wanted = "{env: NAME} or {file: PATH}: other people can read this file"
+        hint = "write  password: {env: SHARDWRIGHT_PASSWORD}  and change the password, because others may have read it"
+        if isinstance(data, str | int | float):
+            raise refuse("password-literal", f"text of {len(str(data))} characters, not shown", wanted, hint)
+        if isinstance(data, dict) and ("env" in data) == ("file" in data) and not set(data) - {"env", "file"}:
+            found = "both env and file" if "env" in data else "neither env nor file"
+            raise refuse("password-source", found, "one of env and file")
+        return data
+
+
+def _no_password() -> PasswordSection:
+    return PasswordSection.model_construct(env="", file="")
+
+
+class SecuritySection(Section):
+    """Who may connect to the servers."""
+
+    password: PasswordSection = Field(default=_no_password(), description="{env: NAME} or {file: PATH}")
+    open: bool = Field(default=False, description="whether to run without password")
+    previous: PasswordSection = Field(default=_no_password(), description="an old password that servers still accept")
+    retired: PasswordSection = Field(default=_no_password(), description="an old password that servers must refuse")
+
+
+class UserSection(Section):
+    """One user of the servers."""
+
+    role: Annotated[str, AfterValidator(word(Role))] = Field(description="what the user may do")
+    password: PasswordSection = Field(default=_no_password(), description="{env: NAME} or {file: PATH}")
+    previous: PasswordSection = Field(default=_no_password(), description="an old password that servers still accept")
+    retired: PasswordSection = Field(default=_no_password(), description="an old password that servers must refuse")
+    keys: list[Annotated[str, AfterValidator(pattern)]] | None = Field(
+        default=None, description="patterns of the keys that it may use"
+    )
+    channels: list[Annotated[str, AfterValidator(pattern)]] | None = Field(
+        default=None, description="patterns of the channels that it may use"
+    )
+    rules: list[Annotated[str, AfterValidator(rule)]] = Field(
+        default=[], description="commands to allow and deny after those of the role"
+    )
+
+
+class TlsSection(Section):
+    """``tls: true`` is short for ``tls: {}``: shardwright makes a CA for the cluster and certificates for its hosts."""
+
+    ca: PathText = Field(default="", description="path of your CA's certificate")
+    cert: HostPath = Field(default="", description="path of a host's certificate, such as certs/{host}.crt")
+    key: HostPath = Field(default="", description="path of its key, such as certs/{host}.key")
+    auth_clients: Annotated[str, BeforeValidator(_yes_no), AfterValidator(word(AuthClients))] = Field(
+        default="optional", description="whether clients must show a certificate: yes, optional or no"
+    )
+    port_offset: Annotated[int, AfterValidator(Between(0, 64_511, "tls-port-out-of-range", "an offset"))] = Field(
+        default=0, description="port for TLS minus client port"
+    )
+    plain: bool = Field(default=False, description="whether the client ports accept connections without TLS, too")
+    secret: str = Field(default="", description="for pods: name of a Secret with tls.crt, tls.key and ca.crt")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _short_form(cls, data: Any) -> Any:
+        return {} if data is True else data
