@@ -32,9 +32,9 @@ DOORS = {
     "yaml": [],
     "pydantic": [
         *("shardwright/spec/draft.py", "shardwright/spec/schema.py"),
-        *("shardwright/spec/section.py", "shardwright/spec/storage_schema.py"),
+        *("shardwright/spec/section.py", "shardwright/spec/security_schema.py", "shardwright/spec/storage_schema.py"),
     ],
-    "pydantic_core": ["shardwright/spec/names.py", "shardwright/spec/schema.py"],
+    "pydantic_core": ["shardwright/spec/names.py", "shardwright/spec/security_schema.py"],
     "rich": ["shardwright/report/terminal.py", "shardwright/report/terminal_tables.py"],
     "click": ["shardwright/frontends/cli/"],
     "patchelf": ["shardwright/platforms/hosts/bundle/"],

@@ -263,6 +263,25 @@ def with_tls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Encrypted]:
         yield made
 
 
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("tls-auth-clients", "no"),
+        ("tls-auth-clients-user", "CN"),
+        ("tls-auto-reload-interval", "3600"),
+        ("tls-replication", "no"),
+        ("tls-cluster", "no"),
+    ],
+)
+def test_no_weakened_encryption_is_green_and_a_deploy_repairs_it(with_tls: Encrypted, name: str, value: str) -> None:
+    one = with_tls.client(with_tls.made.ports[0])
+    before = one.config_get(name)
+    one.config_set(name, value)
+    assert "tls-settings" in {finding.code for finding in with_tls.verify().findings}
+    assert with_tls.deploy(BOTH).report.healthy
+    assert one.config_get(name) == before
+
+
 def test_no_certificate_but_the_wanted_one_is_green(with_tls: Encrypted, tmp_path: Path) -> None:
     """One that another CA issued, one for another address, and one that is on disk and not served."""
     one, (cert, key) = with_tls.client(with_tls.made.ports[0]), with_tls.leaf

@@ -29,7 +29,7 @@ USERS = """\
 users:
   admin: {role: operator, password: {file: admin.secret}}
   replica: {role: replication, password: {file: replica.secret}}
-  shop: {role: app, password: {file: shop.secret}, keys: ["k:*"]}
+  shop: {role: app, password: {secret: users/shop}, keys: ["k:*"]}
 """
 WORDS = {name: f"can4ry-of-{name}-and-long-enough" for name in ("admin", "replica", "shop")}
 AS_USERS = ["OK", "NOPERM", "NOPERM", "cluster_state:ok"]
@@ -254,6 +254,9 @@ def test_users_replace_the_one_password_and_outlive_a_restart(pods: Pods) -> Non
     path = "--output=jsonpath={.items[0].spec.resources.requests.storage}"
     grown = ("size: 1Gi", f"size: {pods.kubectl('get', 'persistentvolumeclaims', path)}")
     pods.write(grown, ("security:", f"{USERS}security:"))
+    code, said = pods.run("deploy")
+    assert (code, "[password-secret]" in said) == (2, True), said
+    pods.kubectl("create", "secret", "generic", "users", f"--from-file=shop={pods.directory}/shop.secret")
     with writing(6379, CANARY, pods.address()) as told:
         code, said = pods.run("deploy")
     assert (code, told.failed, told.misread, "can4ry-" in said) == (0, [], [], False), said

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.integration.test_hosts_local import Local, claimed, read_until, wait_for
+from tests.kit.ansible_runs import Played
 from tests.kit.certificates import Authority, openssl
 from tests.kit.environments import CANARY
 from tests.kit.metrics import EXPORTER, alert_metrics, scrape
@@ -51,7 +52,7 @@ def fingerprint(pem: str) -> str:
     return openssl("x509", "-noout", "-fingerprint", "-sha256", text=pem)
 
 
-def cli(local: Local, port: int, *words: str) -> str:
+def cli(local: Local, port: int, *words: str, password: bool = True) -> str:
     """What valkey-cli says."""
     done = subprocess.run(
         [CLI, "-p", str(port), *words],
@@ -59,7 +60,7 @@ def cli(local: Local, port: int, *words: str) -> str:
         text=True,
         timeout=20,
         cwd=local.directory,
-        env={"REDISCLI_AUTH": CANARY},
+        env={"REDISCLI_AUTH": CANARY} if password else {},
     )
     return done.stdout + done.stderr
 
@@ -171,6 +172,40 @@ def test_a_running_cluster_refuses_another_ca_or_none_and_a_stopped_one_takes_it
         again = local.run()
         assert again.proved, again
         assert "yes" in cli(local, local.ports[0], *trust, "-c", "GET", "kept")
+
+
+def test_ansible_deploys_users_with_tls_and_certificates_log_them_in(local: Local) -> None:
+    """The CA's key is encrypted. An option that the servers do not know is refused before it is in their files."""
+    for name in ("shop", "ca"):
+        (local.directory / f"{name}.secret").touch(0o600)
+        (local.directory / f"{name}.secret").write_text(f"the password of the {name}")
+
+    def spec(option: str = "") -> str:
+        users = "users: {shop: {role: app, password: {file: shop.secret}, rules: [+acl|whoami]}}"
+        return local.spec(f"{users}\ntls: {{ca_key: vault.key, ca_password: {{file: ca.secret}}, {option}}}")
+
+    def logged_in_as() -> set[str]:
+        mine = ("--tls", "--cacert", "tls/ca.crt", "--cert", "tls/user_shop.pem", "--key", "tls/user_shop.pem")
+        return {cli(local, port, *mine, "ACL", "WHOAMI", password=False).split()[0] for port in local.ports}
+
+    played = Played(local.directory, spec("certificate_users: true")).play("--diff", "-vv")
+    assert played.code == 0, played
+    assert not [words for words in ("PRIVATE KEY", "the password of the shop") if words in played.out + played.err]
+    assert "BEGIN ENCRYPTED PRIVATE KEY" in (local.directory / "vault.key").read_text()
+    assert logged_in_as() == {"shop"}
+    assert local.run().changed_nothing
+    pids, file = local.pids(), local.config(local.ports[0])
+
+    local.write(spec("peer_name: members.example"))
+    refused = local.run()
+    assert (refused.code, local.config(local.ports[0])) == (4, file), refused
+    assert "[tls-unsupported] tls in cluster.yml needs tls-expected-peer-name" in refused.err
+
+    for option, user in (("", "NOAUTH"), ("certificate_users: true", "shop")):
+        local.write(spec(option))
+        result = local.run()
+        assert result.proved, result
+        assert (logged_in_as(), local.pids()) == ({user}, pids)
 
 
 def test_a_new_ca_replaces_the_old_one_under_a_client(local: Local) -> None:

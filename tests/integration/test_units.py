@@ -154,6 +154,22 @@ def test_the_server_runs_with_what_the_spec_says(tmp_path: Path) -> None:
         made.control("stop", "22010")
 
 
+@pytest.mark.parametrize(
+    ("knows", "encrypted", "value"), [(False, False, ""), (True, False, "no"), (True, True, "yes")]
+)
+def test_only_a_redis_that_can_protect_its_bus_is_told_to(
+    ready: Site, knows: bool, encrypted: bool, value: str
+) -> None:
+    """Debian has no such Redis yet, so a script stands in for it and prints its arguments."""
+    program, guard, config = ready.root / "redis-server", Path(ready.blueprint.guard), Path(ready.instance().config)
+    program.write_text('#!/bin/sh\nshift; echo "$@"\n' + "# cluster-bus-port-protected-mode\n" * knows)
+    program.chmod(0o755)
+    guard.write_text(guard.read_text().replace(ready.blueprint.engine.server, str(program)))
+    config.write_text(config.read_text() + 'tls-cluster "yes"\n' * encrypted)
+    started = ready.guard("become", "22000")
+    assert (started.returncode, started.stdout.split()) == (0, ["--cluster-bus-port-protected-mode", value] * knows)
+
+
 def test_without_a_password_only_this_machine_gets_in(tmp_path: Path) -> None:
     made = site(tmp_path, 22010, password=None)
     made.write()

@@ -11,22 +11,35 @@ import fcntl
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from pathlib import Path
 
 from shardwright.adapters.tls_stream import handshake_fault
+from shardwright.engines import Role
 from shardwright.errors import Problem, SpecError
 from shardwright.model.certificates import PODS, Certificates, Leaf
 from shardwright.model.secret import Secret
-from shardwright.server.certificates import RENEW_DAYS, Fault, current_time, days_left, faults, new_ca, new_leaf
+from shardwright.server.certificates import (
+    RENEW_DAYS,
+    Fault,
+    current_time,
+    days_left,
+    encrypt_key,
+    faults,
+    is_encrypted,
+    new_ca,
+    new_leaf,
+    open_ca,
+)
 from shardwright.spec.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.regular_files import read_regular
-from shardwright.spec.tls_model import Tls
+from shardwright.spec.security import UNREAD
+from shardwright.spec.tls_model import CLIENT, Tls
 
 MOST_BYTES = 1 << 20
-CLIENT = "client"
-"""Name of the certificate for clients, including shardwright."""
 LOOPBACK = ("127.0.0.1", "localhost")
 SECRET_FIELDS = ("tls.crt", "tls.key", "ca.crt")
 """The fields of a Secret with a certificate, as cert-manager writes them."""
@@ -60,7 +73,7 @@ def _given_leaf(tls: Tls, host: HostSpec, ca: str, problems: list[Problem]) -> L
     leaf = Leaf(_read(cert, "tls.cert", problems), Secret(_read(key, "tls.key", problems, secret=True)))
     if ca and len(problems) == known:
         now = current_time()
-        found = tuple(dict.fromkeys(fault for name in _known_as(host) for fault in faults(ca, leaf, name, now)))
+        found = tuple(dict.fromkeys(fault for name in _known_as(host, tls) for fault in faults(ca, leaf, name, now)))
         if not found and (refused := handshake_fault((cert, key), ca, host.address)):
             found = (
                 Fault("tls-handshake", refused, "one that OpenSSL accepts", f"openssl x509 -in {cert} -noout -text"),
@@ -71,9 +84,9 @@ def _given_leaf(tls: Tls, host: HostSpec, ca: str, problems: list[Problem]) -> L
     return leaf
 
 
-def _known_as(host: HostSpec) -> tuple[str, ...]:
-    """Return the address and the host name under which servers and clients connect to a host."""
-    return (host.address, *([host.hostname] if host.hostname else []))
+def _known_as(host: HostSpec, tls: Tls) -> tuple[str, ...]:
+    """Return the names that servers and clients look for in the certificate of a host, its address first."""
+    return tuple(name for name in (host.address, host.hostname, tls.peer_name) if name)
 
 
 def _read(path: str, field: str, problems: list[Problem], *, secret: bool = False) -> str:
@@ -93,16 +106,19 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
     """Return the cluster's own CA, and a certificate for each host. Makes those that are missing."""
     directory = Path(tls.own)
     with _locked(directory):
-        ca = _ca(spec.name, directory)
-        trusted, cert = _trusted(directory, ca)
-        names = {h.name: (*_known_as(h), h.name, *LOOPBACK) for h in spec.hosts}
+        ca = _OwnCa(directory / "ca.crt", Path(tls.ca_key or directory / "ca.key"), tls.ca_password)
+        trusted, cert = _trusted(directory, ca.prepare(spec.name))
+        names = {h.name: (*_known_as(h, tls), h.name, *LOOPBACK) for h in spec.hosts}
         if spec.kubernetes is not None:
             names = {PODS: _service_names(spec.name, spec.kubernetes)}
         hosts = {name: _leaf(directory, ca, trusted, name, known) for name, known in names.items()}
         _leaf(directory, ca, trusted, CLIENT, (CLIENT,))
+        for user in spec.security.others if tls.certificate_users else ():
+            if user.role in (Role.APP, Role.READONLY):
+                _leaf(directory, ca, trusted, f"user_{user.name}", (user.name,))
     client = str(directory / f"{CLIENT}.pem")
     domain = service_domain(spec.kubernetes.namespace) if spec.kubernetes is not None else ""
-    return Certificates(trusted, str(cert), hosts, (client, client), str(directory / "ca.key"), domain)
+    return Certificates(trusted, str(cert), hosts, (client, client), str(ca.key), domain)
 
 
 def _service_names(cluster: str, kubernetes: KubernetesSpec) -> tuple[str, ...]:
@@ -164,35 +180,73 @@ def _locked(directory: Path) -> Iterator[None]:
         raise SpecError([Problem("tls-directory", "tls", found, "a directory for certificates", hint)]) from error
 
 
-def _ca(cluster: str, directory: Path) -> Leaf:
-    cert, key = directory / "ca.crt", directory / "ca.key"
-    if key.exists():
-        return Leaf(cert.read_text("utf-8"), Secret(key.read_text("utf-8")))
-    made = new_ca(cluster, current_time())
-    _write(cert, made.certificate, 0o644)
-    _write(key, made.key.reveal(), 0o600)
-    return made
+@dataclass(frozen=True)
+class _OwnCa:
+    """The files of the CA that shardwright makes. Only `issuer` needs the key, so you can keep that offline."""
+
+    certificate: Path
+    key: Path
+    password: Secret | None
+
+    def prepare(self, cluster: str) -> str:
+        """Make the CA if both files are missing, and encrypt its key if there is a password. Returns its certificate."""
+        if not self.certificate.exists():
+            if self.key.exists():
+                raise self._error(f"a key without {self.certificate}", "copy that file from where the CA was made")
+            made = new_ca(cluster, current_time())
+            self._save(made.key)
+            _write(self.certificate, made.certificate, 0o644)
+        elif self.password not in (None, Secret(UNREAD)) and self.key.exists() and not is_encrypted(self._text()):
+            self._save(self.issuer.key)
+        return self.certificate.read_text("utf-8")
+
+    @cached_property
+    def issuer(self) -> Leaf:
+        """The certificate and the decrypted key."""
+        self._require_password()
+        hint = "put the key there, or correct tls.ca_key and tls.ca_password; if it is lost:  shardwright explain tls"
+        if not self.key.exists():
+            raise self._error("no such file", hint)
+        try:
+            return open_ca(self.certificate.read_text("utf-8"), Secret(self._text()), self.password)
+        except ValueError as error:
+            raise self._error(str(error), hint) from None
+
+    def _text(self) -> str:
+        return read_regular(self.key, MOST_BYTES)[0].decode("utf-8", "replace")
+
+    def _save(self, key: Secret) -> None:
+        self._require_password()
+        _write(self.key.resolve(), (key if self.password is None else encrypt_key(key, self.password)).reveal(), 0o600)
+
+    def _require_password(self) -> None:
+        if self.password == Secret(UNREAD):
+            raise self._error("this command does not read tls.ca_password", "deploy first")
+
+    def _error(self, found: str, hint: str) -> SpecError:
+        wanted = "the CA's key and certificate, to issue a certificate"
+        return SpecError([Problem("tls-ca-key", "tls.ca_key", f"{self.key}: {found}", wanted, hint)])
 
 
-def _trusted(directory: Path, ca: Leaf) -> tuple[str, Path]:
+def _trusted(directory: Path, ca: str) -> tuple[str, Path]:
     """Return the CAs that servers and clients trust, and the file with them: the CA, and the previous one if it is
     kept."""
     previous, both = directory / "previous.crt", directory / "both.crt"
     if not previous.exists():
         both.unlink(missing_ok=True)
-        return ca.certificate, directory / "ca.crt"
-    trusted = f"{ca.certificate.rstrip()}\n{previous.read_text('utf-8')}"
+        return ca, directory / "ca.crt"
+    trusted = f"{ca.rstrip()}\n{previous.read_text('utf-8')}"
     _write(both, trusted, 0o644)
     return trusted, both
 
 
-def _leaf(directory: Path, ca: Leaf, trusted: str, name: str, names: tuple[str, ...]) -> Leaf:
+def _leaf(directory: Path, ca: _OwnCa, trusted: str, name: str, names: tuple[str, ...]) -> Leaf:
     """Return the certificate in the directory, or a new one if that has a fault or expires soon."""
     path, now = directory / f"{name}.pem", current_time()
     kept = _split(path.read_text("utf-8")) if path.exists() else None
     if kept is not None and _is_good(kept, trusted, names, now):
         return kept
-    made = new_leaf(ca, names, now)
+    made = new_leaf(ca.issuer, names, now)
     _write(path, made.pem, 0o600)
     return made
 

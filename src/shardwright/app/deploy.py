@@ -77,6 +77,8 @@ def prepare_running_servers(session: Session, running: Iterable[Seat]) -> tuple[
         try:
             session.mode.refuse_harmful_settings(context, seats)
             rotation.admit(seats, progress)
+            if context.tls is not None:
+                context.tls.forecast(seats)  # refuses settings that the servers do not know
         except ShardwrightError as error:
             session.count(error)
             raise

@@ -28,7 +28,7 @@ from shardwright.platforms.kubernetes.pod_seats import declared_seats
 from shardwright.ports import Addresses
 from shardwright.spec import load as spec_file
 from shardwright.spec import model as spec_model
-from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model import ClusterSpec, KubernetesSpec
 
 SEATS: Mapping[spec_model.Platform, Callable[[ClusterSpec], tuple[Seat, ...]]] = {
     spec_model.Platform.HOSTS: seats_of,
@@ -130,12 +130,23 @@ def topology_of(spec: ClusterSpec) -> Topology:
     return place(spec, seats_of(spec))
 
 
-@cache
-def load(path: Path) -> Environment:
-    """Load the environment of the `cluster.yml` at `path`.
+def read(path: Path, *, passwords: bool = True) -> Environment:
+    """Load the environment of the `cluster.yml` at `path`; its passwords only with `passwords`.
 
     Raises:
         SpecError: lists every mistake in the file.
+        ShardwrightError: a password is in a Secret, and Kubernetes can't be asked.
     """
-    spec, warnings = spec_file.load_with_warnings(path)
+    spec, warnings = spec_file.load_with_warnings(path, passwords=passwords, read_secret=_read_secret)
     return Environment(path, spec, warnings)
+
+
+load = cache(read)
+"""Like `read`, but only once for each path."""
+
+
+def _read_secret(kubernetes: KubernetesSpec, name: str) -> Mapping[str, bytes]:
+    from shardwright.adapters.clock import RealClock
+    from shardwright.platforms.kubernetes.control.secrets import read_secret  # hosts don't need its imports
+
+    return read_secret(kubernetes, name, RealClock())

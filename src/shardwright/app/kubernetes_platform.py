@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from base64 import b64decode
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -15,6 +14,7 @@ from shardwright.model.certificates import Certificates
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.kubeconfig import login
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+from shardwright.platforms.kubernetes.control.secrets import secret_fields
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.pod_seats import declared_seats
 from shardwright.spec.model import ClusterSpec
@@ -58,6 +58,5 @@ def _certificates_in_secret(spec: ClusterSpec, name: str, api: Api) -> Certifica
     """
     from shardwright.adapters.certificate_files import certificates_in_secret  # slow to import, and rarely needed
 
-    fields = (api.get("Secret", name) or {}).get("data") or {}
-    texts = {field: b64decode(value).decode("utf-8", "replace") for field, value in fields.items()}
+    texts = {field: value.decode("utf-8", "replace") for field, value in secret_fields(api, name).items()}
     return certificates_in_secret(spec, texts, [seat.name for seat in declared_seats(spec)])

@@ -21,6 +21,7 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "protected-mode": "security",
         "cluster-enabled": _DERIVED,
         "cluster-config-file": _DERIVED,
+        "cluster-bus-port-protected-mode": "tls",
         "cluster-port": "bus_offset",
         "cluster-announce-hostname": "hosts[].hostname",
         "replicaof": "replicas",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from shardwright.model.plan import Phase, steps_of
 from shardwright.model.progress import Progress, no_progress
+from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.replication.control.password_rotation import Rotation
@@ -70,6 +71,12 @@ class RunContext:
         """The phases of `change_encryption`."""
         changes = [change for change in (self.certificates, self.tls) if change is not None]
         return tuple(phase for change in changes for phase in change.forecast(seats))
+
+    def encryption_findings(self, seats: Sequence[Seat]) -> tuple[Finding, ...]:
+        """Findings about the servers' certificates, ports and encryption; none if `cluster.yml` has no TLS."""
+        if self.certificates is None:
+            return ()
+        return (*self.certificates.findings(seats), *(self.tls.findings(seats) if self.tls is not None else ()))
 
     def change_encryption(self, seats: Sequence[Seat], reviewed: Collection[str] | None = None) -> None:
         """Make running servers load new certificates, and change their ports and encryption.

@@ -15,6 +15,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from shardwright.model.certificates import Leaf
@@ -74,6 +75,35 @@ def new_leaf(ca: Leaf, names: Sequence[str], now: datetime) -> Leaf:
         .sign(signer, hashes.SHA256())
     )
     return _leaf(made, key)
+
+
+def is_encrypted(key: str) -> bool:
+    """Return whether a private key, as PEM text, needs a password."""
+    return "ENCRYPTED" in key
+
+
+def encrypt_key(key: Secret, password: Secret) -> Secret:
+    """Return a private key as encrypted PKCS #8, which ``openssl pkey`` reads."""
+    loaded = serialization.load_pem_private_key(key.reveal().encode(), None)
+    return _pem(loaded, serialization.BestAvailableEncryption(password.reveal().encode()))
+
+
+def open_ca(certificate: str, key: Secret, password: Secret | None) -> Leaf:
+    """Return a CA of `new_ca` that can issue certificates. `password` is used if its key is encrypted.
+
+    Raises:
+        ValueError: the key can't be read with this password, or belongs to another CA. The message says which.
+    """
+    locked = is_encrypted(key.reveal())
+    word = password.reveal().encode() if locked and password is not None else None
+    try:
+        loaded = serialization.load_pem_private_key(key.reveal().encode(), word)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        raise ValueError("a key that tls.ca_password does not decrypt" if locked else "no private key") from None
+    made = x509.load_pem_x509_certificate(certificate.encode())
+    if not isinstance(loaded, ec.EllipticCurvePrivateKey) or loaded.public_key() != made.public_key():
+        raise ValueError("the key of another CA")
+    return _leaf(made, loaded)
 
 
 def faults(ca: str, leaf: Leaf, address: str, now: datetime) -> tuple[Fault, ...]:
@@ -137,9 +167,11 @@ def _begun(
 
 
 def _leaf(made: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> Leaf:
-    plain = serialization.NoEncryption()
-    text = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, plain)
-    return Leaf(made.public_bytes(serialization.Encoding.PEM).decode(), Secret(text.decode()))
+    return Leaf(made.public_bytes(serialization.Encoding.PEM).decode(), _pem(key, serialization.NoEncryption()))
+
+
+def _pem(key: PrivateKeyTypes, encryption: serialization.KeySerializationEncryption) -> Secret:
+    return Secret(key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption).decode())
 
 
 def _general(name: str) -> x509.GeneralName:

@@ -6,7 +6,7 @@ later checks look only at the rest.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path as FilePath
@@ -56,6 +56,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("users", "*", "previous"): PasswordSection,
     ("users", "*", "retired"): PasswordSection,
     ("tls",): TlsSection,
+    ("tls", "ca_password"): PasswordSection,
     ("exporter",): ExporterSection,
     ("haproxy",): HaproxySection,
     ("paths",): PathsSection,
@@ -86,7 +87,10 @@ S = TypeVar("S", bound=Section)
 
 @dataclass(slots=True)
 class Draft:
-    """`sections` holds the valid top-level fields except hosts; `hosts` holds the valid hosts with their index."""
+    """`sections` holds the valid top-level fields except hosts; `hosts` holds the valid hosts with their index.
+
+    `read_secret` returns the fields of the Kubernetes Secret with a name; none if it does not exist.
+    """
 
     document: Document
     directory: FilePath
@@ -95,6 +99,7 @@ class Draft:
     hosts_complete: bool = False
     problems: list[Problem] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
+    read_secret: Callable[[str], Mapping[str, bytes]] | None = None
 
     def get(self, name: str, kind: type[S]) -> S | None:
         """The section `name`; None if it is invalid."""

@@ -7,7 +7,8 @@ fields; `checks`, `storage` and `security` check rules between them.
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cache, partial
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
@@ -20,6 +21,7 @@ from shardwright.spec.model import (
     Domain,
     EngineChoice,
     HostSpec,
+    KubernetesSpec,
     Mode,
     Persistence,
     Platform,
@@ -37,6 +39,9 @@ from shardwright.spec.yaml_lines import read_yaml
 MAX_BYTES = 4 * 1024 * 1024
 """Maximum file size in bytes; a spec of 2,000 hosts has about 200 kB."""
 
+ReadSecret = Callable[[KubernetesSpec, str], Mapping[str, bytes]]
+"""Returns the fields of the Kubernetes Secret with a name; none if it does not exist."""
+
 
 def load(path: Path | str, env: Mapping[str, str] | None = None) -> ClusterSpec:
     """Loads the spec from the file at `path`.
@@ -52,7 +57,11 @@ def load(path: Path | str, env: Mapping[str, str] | None = None) -> ClusterSpec:
 
 
 def load_with_warnings(
-    path: Path | str, env: Mapping[str, str] | None = None, *, passwords: bool = True
+    path: Path | str,
+    env: Mapping[str, str] | None = None,
+    *,
+    passwords: bool = True,
+    read_secret: ReadSecret | None = None,
 ) -> tuple[ClusterSpec, tuple[Problem, ...]]:
     """Like `load`, but also returns warnings, such as a short password or no replicas.
 
@@ -60,12 +69,20 @@ def load_with_warnings(
         path: as in `load`.
         env: as in `load`.
         passwords: whether to read passwords; if not, `security.UNREAD` replaces each.
+        read_secret: reads passwords that are in Kubernetes. Its errors are passed on.
 
     Raises:
         SpecError: the file has problems; the error lists all of them.
     """
     file = Path(path)
-    return loads(_read(file), file=str(path), directory=file.absolute().parent, env=env, passwords=passwords)
+    return loads(
+        _read(file),
+        file=str(path),
+        directory=file.absolute().parent,
+        env=env,
+        passwords=passwords,
+        read_secret=read_secret,
+    )
 
 
 def loads(
@@ -75,6 +92,7 @@ def loads(
     directory: Path | None = None,
     env: Mapping[str, str] | None = None,
     passwords: bool = True,
+    read_secret: ReadSecret | None = None,
 ) -> tuple[ClusterSpec, tuple[Problem, ...]]:
     """Loads the spec from `text`, as if it were in `file` in `directory` (default: the current one).
 
@@ -93,7 +111,9 @@ def loads(
         sentinel.check(made)
         sidecar_checks.check(made)
         known = (os.environ if env is None else env) if passwords else None
-        secrets = spec_security.check(made, known)
+        if read_secret is not None and not made.problems and (pods := kubernetes.section_of(made)):
+            made.read_secret = cache(partial(read_secret, pods))
+        secrets = spec_security.check(made, known) | tls.passwords(made, known)
         named = users.check(made, known, secrets)
     if made.problems:
         raise SpecError(made.problems, file=file)
@@ -147,7 +167,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         mode=Mode(at["mode"]),
         platform=Platform(at["platform"]),
         kubernetes=kubernetes.section_of(made),
-        tls=tls.section_of(made),
+        tls=tls.section_of(made, secrets),
         sentinel=sentinel.section_of(made),
         exporter=sidecar_checks.section_of(made, "exporter"),
         haproxy=sidecar_checks.section_of(made, "haproxy"),

@@ -13,7 +13,7 @@ import re
 from dataclasses import dataclass
 
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
-_SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "open")
+_SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "open")
 _USER_FIELDS = (*_SECRET_FIELDS, "role", "keys", "channels", "rules")
 _NULLS = ("", "~", "null", "Null", "NULL")
 _TRUE = ("true", "True", "TRUE")

@@ -1,6 +1,6 @@
 """Checks who may connect to the servers. This is the only module that reads passwords.
 
-Reads environment variables and files of this machine, and opens no connections. Messages contain the length of a
+Reads environment variables, files of this machine, and Kubernetes Secrets. Messages contain the length of a
 password, never the password. A password is required unless all addresses are loopback or the spec says `open: true`.
 """
 
@@ -54,16 +54,14 @@ def passwords(
         return {name: Secret(UNREAD) for name in FIELDS if is_given(getattr(section, name))}
     found: dict[str, Secret] = {}
     for name in FIELDS:
-        source = getattr(section, name)
-        text = _read(draft, source, (*at, name), env) if is_given(source) else None
-        if text is None:
+        password = read_password(draft, getattr(section, name), (*at, name), env)
+        if password is None:
             continue
-        _judge(draft, (*at, name), text)
-        same = next((other for other, secret in found.items() if secret.reveal() == text), None)
+        same = next((other for other, secret in found.items() if secret == password), None)
         if same is not None:
             there = f"the same password as in {path_text((*at, same))}"
             draft.refuse("password-same", (*at, name), there, "another one", "remove one of the two lines")
-        found[name] = Secret(text)
+        found[name] = password
     alone = next((n for n in FIELDS[1:] if is_given(getattr(section, n)) and not is_given(section.password)), None)
     if alone is not None:
         hint = "add security.password: a cluster with a password can't go back to none"
@@ -72,14 +70,27 @@ def passwords(
     return found
 
 
+def read_password(draft: Draft, source: PasswordSection, at: Path, env: Mapping[str, str] | None) -> Secret | None:
+    """Reads and checks one password; None if it is not given or can't be read. `env` works as in `check`."""
+    if not is_given(source):
+        return None
+    if env is None:
+        return Secret(UNREAD)
+    text = _read(draft, source, at, env)
+    if text is None:
+        return None
+    _judge(draft, at, text)
+    return Secret(text)
+
+
 def is_given(source: PasswordSection) -> bool:
     """Whether the file gives a source for this password."""
-    return bool(source.env or source.file)
+    return bool(source.env or source.file or source.secret)
 
 
 def _judge(draft: Draft, at: Path, text: str) -> None:
     """Old passwords may be weak. They only have to be valid for the servers."""
-    old = at[-1] != "password"
+    old = at[-1] in FIELDS[1:]
     for problem in check_password(text):
         if problem.code == "password-short" and old:
             continue
@@ -134,7 +145,30 @@ def _read(draft: Draft, source: PasswordSection, at: Path, env: Mapping[str, str
             found = f"no variable {name}" if known else f"no variable of that name ({len(name)} characters)"
             draft.refuse("password-env-missing", at, found, "the password in it", hint)
         return env.get(name)
+    if source.secret:
+        return _read_secret(draft, source.secret, (*at, "secret"))
     return _read_file(draft, source.file, (*at, "file"))
+
+
+def _read_secret(draft: Draft, source: str, at: Path) -> str | None:
+    """The value at `source`, which is NAME/KEY. Kubernetes is not asked while the file has other mistakes."""
+    name, _, key = source.partition("/")
+    cluster = draft.sections.get("name")
+    if not draft.on_kubernetes:
+        draft.refuse("platform-unlike", at, "platform: hosts", "platform: kubernetes", "use env or file", key=True)
+    elif name in (cluster, f"{cluster}-tls"):
+        hint = "give your Secret another name: a deploy writes this one, and a removal deletes it"
+        draft.refuse("password-secret", at, f"the cluster's own Secret, {name}", "another Secret", hint)
+    elif draft.read_secret is not None:
+        fields = draft.read_secret(name)
+        if key in fields:
+            return _line(draft, fields[key], at, f"Secret {name}")
+        found = f"a Secret with the keys {', '.join(sorted(fields))}" if fields else "no such Secret, or an empty one"
+        hint = "in the cluster's namespace:  kubectl create secret generic NAME --from-file=KEY=FILE"
+        draft.refuse("password-secret", at, found, "a Secret with that key", hint)
+    elif not draft.problems:
+        draft.refuse("password-secret", at, "a Secret", "env or file: this command does not read Secrets")
+    return None
 
 
 def _read_file(draft: Draft, text: str, at: Path) -> str | None:
@@ -152,6 +186,11 @@ def _read_file(draft: Draft, text: str, at: Path) -> str | None:
     if _is_tracked(where):
         hint = f"git rm --cached {where}, add it to .gitignore, and change the password: it stays in the history"
         draft.warn("password-file-tracked", at, f"{where} is tracked by git", "a file that is in no repository", hint)
+    return _line(draft, raw, at, str(where))
+
+
+def _line(draft: Draft, raw: bytes, at: Path, where: str) -> str | None:
+    """The text of a password, without the end of its line."""
     try:
         line = raw.decode("utf-8-sig")
     except UnicodeDecodeError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
@@ -33,11 +34,19 @@ def _secret_path(text: str) -> str:
         ) from None
 
 
+def _secret_key(text: str) -> str:
+    if not re.fullmatch(r"[a-z0-9][a-z0-9.-]{0,252}/[A-Za-z0-9._-]{1,253}", text):
+        found, wanted = f"text of {len(text)} characters, not shown", "the name of a Secret and one of its keys"
+        raise refuse("password-source", found, wanted, "for example  secret: redis-users/shop")
+    return text
+
+
 class PasswordSection(Section):
     """The source of a password, never the password itself."""
 
     env: Annotated[str, AfterValidator(names.variable_name)] = Field(default="", description="name of a variable")
     file: Annotated[str, AfterValidator(_secret_path)] = Field(default="", description="path of a file")
+    secret: Annotated[str, AfterValidator(_secret_key)] = Field(default="", description="NAME/KEY of a Secret")
 
     @model_validator(mode="before")
     @classmethod
@@ -46,14 +55,13 @@ class PasswordSection(Section):
         hint = "write  password: {env: SHARDWRIGHT_PASSWORD}  and change the password, because others may have read it"
         if isinstance(data, str | int | float):
             raise refuse("password-literal", f"text of {len(str(data))} characters, not shown", wanted, hint)
-        if isinstance(data, dict) and ("env" in data) == ("file" in data) and not set(data) - {"env", "file"}:
-            found = "both env and file" if "env" in data else "neither env nor file"
-            raise refuse("password-source", found, "one of env and file")
+        if isinstance(data, dict) and len(data) != 1 and set(data) <= {"env", "file", "secret"}:
+            raise refuse("password-source", " and ".join(data) or "no source", "one of env, file and secret")
         return data
 
 
 def _no_password() -> PasswordSection:
-    return PasswordSection.model_construct(env="", file="")
+    return PasswordSection.model_construct(env="", file="", secret="")
 
 
 class SecuritySection(Section):
@@ -89,6 +97,12 @@ class TlsSection(Section):
     ca: PathText = Field(default="", description="path of your CA's certificate")
     cert: HostPath = Field(default="", description="path of a host's certificate, such as certs/{host}.crt")
     key: HostPath = Field(default="", description="path of its key, such as certs/{host}.key")
+    ca_key: PathText = Field(default="", description="where shardwright keeps the key of the CA that it makes")
+    ca_password: PasswordSection = Field(default=_no_password(), description="the password that encrypts that key")
+    certificate_users: bool = Field(default=False, description="whether a client's certificate logs it in")
+    peer_name: Annotated[str, AfterValidator(names.host_name)] = Field(
+        default="", description="a name that servers require in each other's certificates"
+    )
     auth_clients: Annotated[str, BeforeValidator(_yes_no), AfterValidator(word(AuthClients))] = Field(
         default="optional", description="whether clients must show a certificate: yes, optional or no"
     )

@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from shardwright.model.secret import Secret
 from shardwright.spec.checks import ports_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.schema import KubernetesSection
-from shardwright.spec.security import local_path
+from shardwright.spec.security import is_given, local_path, read_password
 from shardwright.spec.security_schema import TlsSection
-from shardwright.spec.tls_model import AuthClients, Tls
+from shardwright.spec.tls_model import CLIENT, AuthClients, Tls
 
 OWN = "tls"
 """Directory of the CA that shardwright makes for a cluster, next to `cluster.yml`."""
 GIVEN = ("ca", "cert", "key")
+HOSTS_ONLY = {
+    **dict.fromkeys(GIVEN, "write  secret: NAME  for your own certificate"),
+    **dict.fromkeys(("port_offset", "plain"), "clients connect with TLS only"),
+    "certificate_users": "remove it: clients of pods log in with passwords",
+    "peer_name": "remove it: a NetworkPolicy keeps others off the cluster bus",
+}
+"""Fields that pods do not have, each with a hint."""
 
 
 def check(draft: Draft) -> None:
@@ -19,6 +29,7 @@ def check(draft: Draft) -> None:
     section = draft.get("tls", TlsSection)
     if section is None:
         return
+    _check_options(draft, section)
     if draft.on_kubernetes:
         _check_pods(draft, section)
         return
@@ -44,11 +55,30 @@ def check(draft: Draft) -> None:
         draft.warn("tls-shared-key", ("tls", "key"), "one key for all hosts", "a key for each host", hint)
 
 
+def passwords(draft: Draft, env: Mapping[str, str] | None) -> dict[str, Secret]:
+    """Reads the password of the CA's key, if there is one; returns it by field. See `security.check`."""
+    section = draft.get("tls", TlsSection)
+    found = read_password(draft, section.ca_password, ("tls", "ca_password"), env) if section is not None else None
+    return {} if found is None else {"ca_password": found}
+
+
+def _check_options(draft: Draft, section: TlsSection) -> None:
+    """Rejects fields that would have no effect, or a dangerous one."""
+    if (section.ca or section.secret) and (section.ca_key or is_given(section.ca_password)):
+        hint = "remove ca_key and ca_password: shardwright does not need the key of your CA"
+        draft.refuse("tls-options", ("tls",), "your own certificates and a CA's key", "one of them", hint)
+    at = ("tls", "certificate_users")
+    if section.certificate_users and section.auth_clients == AuthClients.NO:
+        draft.refuse("tls-options", at, "auth_clients: no", "yes or optional", "remove auth_clients")
+    if section.certificate_users and not section.ca and CLIENT in (draft.sections.get("users") or {}):
+        hint = f"rename the user: everyone with {OWN}/{CLIENT}.pem could log in as it"
+        draft.refuse("tls-options", at, f"a user named {CLIENT}", "another name", hint)
+
+
 def _check_pods(draft: Draft, section: TlsSection) -> None:
     """Rejects what only hosts have. The namespace is part of the names in the certificate."""
-    for name in (*GIVEN, "port_offset", "plain"):
+    for name, hint in HOSTS_ONLY.items():
         if getattr(section, name):
-            hint = "write  secret: NAME  for your own certificate" if name in GIVEN else "clients connect with TLS only"
             wanted = "none with platform: kubernetes"
             draft.refuse("not-on-kubernetes", ("tls", name), name, wanted, hint, key=True)
     kubernetes = draft.get("kubernetes", KubernetesSection)
@@ -77,12 +107,13 @@ def _check_ports(draft: Draft, offset: int) -> None:
                 return
 
 
-def section_of(draft: Draft) -> Tls | None:
+def section_of(draft: Draft, secrets: Mapping[str, Secret]) -> Tls | None:
     """The section `tls` as a value; None without TLS."""
     section = draft.get("tls", TlsSection)
     if section is None:
         return None
-    ca, cert, key = (str(local_path(draft, text)) if text else "" for text in (section.ca, section.cert, section.key))
+    paths = (section.ca, section.cert, section.key, section.ca_key)
+    ca, cert, key, ca_key = (str(local_path(draft, text)) if text else "" for text in paths)
     return Tls(
         str(draft.directory / OWN),
         ca,
@@ -92,4 +123,8 @@ def section_of(draft: Draft) -> Tls | None:
         section.port_offset,
         section.plain,
         section.secret,
+        ca_key,
+        secrets.get("ca_password"),
+        section.certificate_users,
+        section.peer_name,
     )

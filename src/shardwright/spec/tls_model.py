@@ -5,6 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from shardwright.model.secret import Secret
+
+CLIENT = "client"
+"""Name of the certificate that shardwright makes for clients, and uses itself."""
+
 
 class AuthClients(StrEnum):
     """Whether clients need a certificate: the values of ``tls-auth-clients``. Cluster members always need one."""
@@ -21,6 +26,9 @@ class Tls:
     `own`: directory of the CA that shardwright makes for the cluster. `ca`, `cert` and `key` are all given or all
     empty; `{host}` in `cert` and `key` is the host's name. `secret`: for pods, name of the Secret with your certificate.
     The TLS port is client port + `port_offset`. With `plain`, servers also accept clients without TLS.
+    `ca_key`: path of the key of shardwright's CA, if it is not in `own`; `ca_password` encrypts it.
+    `certificate_users`: the common name in a client's certificate is its user.
+    `peer_name`: servers accept only other servers whose certificate has this name.
     """
 
     own: str
@@ -31,6 +39,10 @@ class Tls:
     port_offset: int = 0
     plain: bool = False
     secret: str = ""
+    ca_key: str = ""
+    ca_password: Secret | None = None
+    certificate_users: bool = False
+    peer_name: str = ""
 
     @property
     def closes_client_port(self) -> bool:

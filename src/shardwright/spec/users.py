@@ -38,7 +38,7 @@ def check(draft: Draft, env: Mapping[str, str] | None, default: Mapping[str, Sec
     if sections:
         if env is not None:
             _apart(draft, users, default)
-        _ways_in(draft, {user.name: user.role for user in users}, bool(default))
+        _ways_in(draft, {user.name: user.role for user in users}, "password" in default)
     return users
 
 

@@ -14,8 +14,10 @@ from tests.kit.specs import lab
 from shardwright.adapters import certificate_files
 from shardwright.adapters.certificate_files import certificates_in_secret, certificates_of
 from shardwright.errors import SpecError
+from shardwright.model.secret import Secret
 from shardwright.server.certificates import current_time
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
+from shardwright.spec.security import UNREAD
 from shardwright.spec.tls_model import AuthClients, Tls
 
 
@@ -61,6 +63,44 @@ def test_one_that_ends_soon_or_names_another_address_is_made_again(
     assert renewed is not None
     assert renewed.ca == before.ca
     assert not {leaf.certificate for leaf in renewed.hosts.values()} & {m.certificate for m in moved.hosts.values()}
+
+
+def test_the_key_of_the_ca_is_encrypted_kept_elsewhere_and_never_replaced(tmp_path: Path) -> None:
+    directory, vault = tmp_path / "tls", tmp_path / "vault.key"
+
+    def spec(password: str | None, key: Path = vault) -> ClusterSpec:
+        word = Secret(password) if password else None
+        return replace(lab(), tls=Tls(str(directory), ca_key=str(key), ca_password=word))
+
+    certificates_of(made_in(tmp_path))
+    (directory / "ca.key").rename(vault)
+    certificates_of(spec("right"))
+    public = openssl("x509", "-in", directory / "ca.crt", "-noout", "-pubkey")
+    assert openssl("pkey", "-in", vault, "-passin", "pass:right", "-pubout") == public
+    with pytest.raises(AssertionError):
+        openssl("pkey", "-in", vault, "-passin", "pass:wrong")
+
+    offline, foreign = tmp_path / "offline.key", Authority(tmp_path).key
+    assert certificates_of(spec("right", offline)) is not None
+    (directory / "h1.pem").unlink()
+    before = {path: path.read_bytes() for path in tmp_path.rglob("*.*")}
+    for wrong, words in (
+        (spec("right", offline), "no such file"),
+        (spec("right", foreign), "the key of another CA"),
+        (spec("wrong"), "does not decrypt"),
+        (spec(None), "does not decrypt"),
+        (spec(UNREAD), "deploy first"),
+    ):
+        with pytest.raises(SpecError, match=words):
+            certificates_of(wrong)
+    assert {path: path.read_bytes() for path in tmp_path.rglob("*.*")} == before
+
+    certificates_of(spec("right"))
+    assert openssl("verify", "-CAfile", directory / "ca.crt", directory / "h1.pem").endswith(": OK\n")
+    (directory / "ca.crt").unlink()
+    with pytest.raises(SpecError, match="a key without"):
+        certificates_of(spec("right"))
+    assert vault.read_bytes() == before[vault]
 
 
 def test_given_ones_are_read_and_every_mistake_is_named(tmp_path: Path) -> None:

@@ -76,11 +76,10 @@ def read_environment(file: Path, *, passwords: bool = True) -> Environment:
     Raises:
         SpecError: the file has problems; the error lists all of them.
     """
-    from shardwright.app.environment import Environment
-    from shardwright.spec.load import load_with_warnings
+    from shardwright.app.environment import Environment, read
 
     with unchanged():
-        spec, warnings = load_with_warnings(file, passwords=passwords)
-    for problem in warnings:
+        found = read(file, passwords=passwords)
+    for problem in found.warnings:
         click.echo(f"warning: {file}:{problem.line} {problem.path}: {problem.found} [{problem.code}]", err=True)
-    return Environment(file, spec)
+    return Environment(file, found.spec)

@@ -89,6 +89,8 @@ def tls_values(spec: ClusterSpec, home: Home) -> dict[str, object]:
         "auth_clients": spec.tls.auth_clients.value,
         "port": home.ports.get("tls", home.ports["client"]),
         "plain": spec.tls.plain,
+        "certificate_users": spec.tls.certificate_users,
+        "peer_name": spec.tls.peer_name,
     }
 
 

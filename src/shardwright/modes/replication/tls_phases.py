@@ -11,7 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Until
+from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count
@@ -22,16 +25,14 @@ LINKS_LIMIT = 120.0
 AUTH, TRUSTED = "tls-auth-clients", "tls-ca-cert-file"
 LINKS, CLOSING = "cluster-link-sendbuf-limit", "1"
 """With this limit, a server closes all its cluster bus links ten times a second. It is set only for a moment."""
-SET_LIVE = (
-    "port",
-    "tls-port",
-    "tls-cluster",
-    "tls-replication",
-    TRUSTED,
-    "tls-cert-file",
-    "tls-key-file",
-    AUTH,
-)
+OPTIONS = {"tls-auth-clients-user": "off", "tls-expected-peer-name": "", "tls-auto-reload-interval": "0"}
+"""Settings that only some versions know, with their values if the file has none. Each server is asked which it knows.
+Servers must not reload certificates by themselves: that could undo a newer ``CONFIG SET``."""
+BUS_PROTECTED = "cluster-bus-port-protected-mode"
+"""Newer versions of Redis refuse a cluster bus without TLS while this is on."""
+WAYS = ("port", "tls-port", "tls-cluster", "tls-replication")
+FILES = (TRUSTED, "tls-cert-file", "tls-key-file")
+SET_LIVE = (*WAYS, *FILES, AUTH, *OPTIONS, BUS_PROTECTED)
 """Settings for ports and encryption. They are changed live and never need a restart."""
 
 RENEW = "renew the links of the cluster bus"
@@ -69,7 +70,7 @@ class Change:
     @property
     def encrypts(self) -> bool:
         """Whether the server has to start encrypting its links."""
-        return _encrypted(self.wants) and not _encrypted(self.runs)
+        return any(self.wants.get(name) == "yes" != self.runs.get(name) for name in ("tls-replication", "tls-cluster"))
 
     @property
     def decrypts(self) -> bool:
@@ -89,6 +90,23 @@ class Change:
         return bool(both) and self.runs.get(TRUSTED) != self.wants.get(TRUSTED)
 
     @property
+    def options(self) -> Settings:
+        """The `OPTIONS` that the server knows and has to change."""
+        wanted = {name: self.wants.get(name, unset) for name, unset in OPTIONS.items()}
+        return {name: value for name, value in wanted.items() if self.runs.get(name, value) != value}
+
+    @property
+    def unknown(self) -> tuple[str, ...]:
+        """The settings in its file that the server does not know. It would not start with that file."""
+        return tuple(name for name in ("tls-port", *OPTIONS) if name in self.wants and name not in self.runs)
+
+    @property
+    def differences(self) -> Settings:
+        """The wanted values of all settings that decide who can connect and how, if the server has others."""
+        names = [name for name in (*WAYS, TRUSTED, AUTH) if name in self.wants]
+        return {**{n: self.wants[n] for n in names if self.runs.get(n) != self.wants[n]}, **self.options}
+
+    @property
     def renews(self) -> bool:
         """Whether an interrupted run left the server in the state in which it keeps closing its links."""
         return self.runs.get(LINKS) == CLOSING != self.wants.get(LINKS)
@@ -100,6 +118,7 @@ def tls_phases(changes: Sequence[Change]) -> tuple[Phase, ...]:
         *_together("keep the links of the cluster bus", changes, lambda c: c.renews, _keep_links),
         *_one_first("trust the CAs of cluster.yml", Until.CONFIGURED, changes, lambda c: c.trusts, _trust),
         *_one_first("change who must show a certificate", Until.CONFIGURED, changes, lambda c: c.asks, _ask_clients),
+        *_one_first("change the options of TLS", Until.CONFIGURED, changes, lambda c: bool(c.options), _options),
     )
     ports = (
         *_one_first("open the port for TLS", Until.SERVED, changes, lambda c: c.opens("tls-port"), _open_tls),
@@ -115,6 +134,28 @@ def _has_old_links(changes: Iterable[Change]) -> bool:
     """Whether a replica still replicates from a port that its primary no longer uses for that."""
     ports = {_number(c.wants, "tls-port" if _encrypted(c.wants) else "port") for c in changes}
     return any(c.copies and c.copies not in ports for c in changes)
+
+
+def refuse_unknown_settings(changes: Iterable[Change]) -> None:
+    """Reject a configuration that running servers could not start with.
+
+    Raises:
+        PlanError: ``tls-unsupported``.
+    """
+    if lacking := [change for change in changes if change.unknown]:
+        names = sorted({name for change in lacking for name in change.unknown})
+        more = f" and {count(len(lacking) - 1, 'more server')}" if lacking[1:] else ""
+        text = f"tls in cluster.yml needs {' and '.join(names)}, which is unknown to {lacking[0].seat}{more}"
+        hint = "take the change of tls back, and deploy an engine that has this setting first"
+        raise PlanError("tls-unsupported", text, hint=hint)
+
+
+def tls_findings(changes: Iterable[Change]) -> Iterator[Finding]:
+    """Report servers that accept or open other connections than `cluster.yml` says."""
+    for change in changes:
+        if pairs := [f"{n} is {change.runs.get(n)!r}, wanted {value!r}" for n, value in change.differences.items()]:
+            hint = f"shardwright deploy {ENVIRONMENT}  changes it without a restart"
+            yield Finding("tls-settings", Severity.ERROR, str(change.seat), "; ".join(pairs), hint)
 
 
 def port_hazards(changes: Iterable[Change], clients: Mapping[Seat, int]) -> tuple[Hazard, ...]:
@@ -170,18 +211,32 @@ def _open_tls(change: Change) -> Settings:
     """
     # Once servers encrypt their links, they derive the bus port from another client port.
     hidden = {"cluster-announce-tls-port": change.runs["port"], "cluster-announce-bus-port": str(change.bus_port)}
-    files = {name: change.wants[name] for name in SET_LIVE[4:]}
+    files = {name: change.wants[name] for name in (*FILES, AUTH)}
     return {**files, **(hidden if change.bus_port else {}), "tls-port": change.wants["tls-port"]}
 
 
 def _encrypt(change: Change) -> Settings:
-    bus = {"tls-cluster": "yes", "cluster-announce-tls-port": "0"} if change.bus_port else {}
+    bus = (
+        {"tls-cluster": "yes", "cluster-announce-tls-port": "0", **_protection(change, "yes")}
+        if change.bus_port
+        else {}
+    )
     return {"tls-replication": "yes", **bus, **_told(change)}
 
 
 def _decrypt(change: Change) -> Settings:
-    bus = {"tls-cluster": "no", "cluster-announce-bus-port": "0"} if change.bus_port else {}
+    bus = (
+        {"tls-cluster": "no", "cluster-announce-bus-port": "0", **_protection(change, "no")} if change.bus_port else {}
+    )
     return {"tls-replication": "no", **bus, "tls-port": "0", **_told(change)}
+
+
+def _protection(change: Change, value: str) -> Settings:
+    return {BUS_PROTECTED: value} if BUS_PROTECTED in change.runs else {}
+
+
+def _options(change: Change) -> Settings:
+    return change.options
 
 
 def _told(change: Change) -> Settings:

@@ -336,8 +336,7 @@ def prove(
     if canary and state.nodes:
         extra += check_canaries(topology, state, context.transport, context.clock)
     extra += [*_users(topology, state, context), *_logins(topology, context)]
-    if context.certificates is not None:
-        extra += context.certificates.findings(_all_seats(topology))
+    extra += context.encryption_findings(_all_seats(topology))
     report = verify(topology, state, extra)
     context.progress(ProgressEvent(Moment.FINISHED if report.healthy else Moment.FAILED, "verify"))
     return report

@@ -174,8 +174,7 @@ def _prove(
         found += try_writes(topology, state, context.transport)
     if context.rotation is not None:
         found += check_passwords(topology, state, context.rotation)
-    if context.certificates is not None:
-        found += context.certificates.findings((*state.servers, *state.sentinels))
+    found += context.encryption_findings((*state.servers, *state.sentinels))
     report = verify(topology, state, found)
     context.progress(ProgressEvent(Moment.FINISHED if report.healthy else Moment.FAILED, "verify"))
     return report
