@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 
@@ -51,4 +52,4 @@ class Certificates:
 
     def name(self, seat: Seat, address: str) -> str:
         """The name that the server's certificate must have: its `address`, or the name of the pod's Service."""
-        return f"{seat.name}.{self.domain}" if self.domain else address
+        return f"{seat_name(seat)}.{self.domain}" if self.domain else address

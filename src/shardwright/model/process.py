@@ -96,6 +96,11 @@ class Process:
     sidecar: bool = False
 
 
+def seat_name(process: Seat) -> str:
+    """The name of the seat that a process runs on; the reverse of `beside`."""
+    return process.name.partition("/")[0]
+
+
 def beside(seat: Seat, process: str) -> Seat:
     """The name of a process that is not the server of its seat: ``cache-1:6379/sentinel``."""
     return replace(seat, name=f"{seat.name}/{process}")

@@ -280,6 +280,7 @@ class KubernetesSpec:
         annotations: annotations of every pod, as (name, value).
         pod: more fields of each pod, as in Kubernetes: (name, JSON text).
         resources: resources of the server's container, as JSON text.
+        sidecar_resources: resources of each other container, as JSON text.
         memory: memory limit of a container in bytes; 0 for none.
     """
 
@@ -300,6 +301,7 @@ class KubernetesSpec:
     annotations: tuple[tuple[str, str], ...] = ()
     pod: tuple[tuple[str, str], ...] = ()
     resources: str = "{}"
+    sidecar_resources: str = "{}"
     memory: int = 0
 
 

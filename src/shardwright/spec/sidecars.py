@@ -9,6 +9,11 @@ EXPORTER = "/usr/bin/prometheus-redis-exporter"
 HAPROXY = "/usr/sbin/haproxy"
 PACKAGES = {EXPORTER: "prometheus-redis-exporter", HAPROXY: "haproxy"}
 """The Debian packages of programs."""
+IMAGES = {
+    "exporter": ("oliver006/redis_exporter:alpine", "/redis_exporter"),
+    "haproxy": ("haproxy:lts", "/usr/local/sbin/haproxy"),
+}
+"""The official image of each program that has a shell, and the program's path in it."""
 
 
 class Listen(StrEnum):
@@ -25,12 +30,14 @@ class Sidecar:
     Attributes:
         listen: on which address it listens.
         port_offset: its port minus the client port of its server.
-        program: its path on the hosts.
+        program: its path on the hosts, or in its image.
+        image: its image; empty on hosts.
     """
 
     listen: Listen
     port_offset: int
     program: str
+    image: str = ""
 
     def address(self, host: str) -> str:
         """The IP address that it listens on. `host` is the address of its host."""

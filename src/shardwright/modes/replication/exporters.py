@@ -31,7 +31,9 @@ def _start_script(spec: ClusterSpec, home: Home) -> str:
     """The script that starts an exporter. It has the password, so that no argument or variable needs it."""
     assert spec.exporter is not None
     login = spec.security.sidecar_login
-    scheme, asked = "rediss" if home.ca else "redis", host_port(home.address, home.ports["asked"])
+    in_pod = home.address == "0.0.0.0"  # noqa: S104 - it asks on loopback then, which the certificate need not name
+    scheme = "rediss" if home.ca else "redis"
+    asked = host_port("localhost" if in_pod else home.address, home.ports["asked"])
     # Releases differ in whether they look up the password with or without the user.
     names = (f"{scheme}://{asked}", f"{scheme}://{login.user}@{asked}") if login else ()
     values = {
@@ -45,5 +47,7 @@ def _start_script(spec: ClusterSpec, home: Home) -> str:
         "passwords": json.dumps({name: login.password.reveal() for name in names if login}),
         "ca": home.ca,
         "certificate": home.certificate,
+        "key": home.key or home.certificate,
+        "in_pod": in_pod,
     }
     return render("sidecar/exporter.sh.j2", values)

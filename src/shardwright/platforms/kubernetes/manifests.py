@@ -12,18 +12,23 @@ from dataclasses import asdict, dataclass, replace
 
 from shardwright.engines import engine_of
 from shardwright.model.certificates import PODS, Certificates
-from shardwright.model.process import SERVER, Home, Process
-from shardwright.platforms.kubernetes.pod_seats import set_name, shard_names
+from shardwright.model.process import Process
+from shardwright.platforms.kubernetes.containers import (
+    CERTIFICATES,
+    CONFIG,
+    VOLUME,
+    container_values,
+    home_of,
+    other_files,
+    sidecar_secret,
+)
+from shardwright.platforms.kubernetes.pod_seats import set_name, shards_of
 from shardwright.rendering import render
 from shardwright.server.appendonly import with_appendonly
 from shardwright.server.running_settings import SECRETS
 from shardwright.spec.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, Domain, KubernetesSpec
 
-VOLUME = "/data"
-CONFIG = "/run/shardwright"
-CERTIFICATES = "/etc/shardwright-tls"
-"""Directory with the Secret that has the certificate. The kubelet updates it while the server runs."""
 HOST_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 _APART = {Domain.HOST: HOST_LABEL, Domain.ZONE: ZONE_LABEL}
 
@@ -62,15 +67,12 @@ def manifests(
 
     Args:
         spec: the `cluster.yml`, which has `kubernetes`.
-        processes: the processes of one pod. All pods have the same.
+        processes: the processes of one pod, the server first. All pods have the same.
         members: number of pods by shard name. It may include shards that `spec` no longer has, while they are being
             emptied.
         appendonly: value for the configuration until running servers have been switched live; empty to use that of
             `spec`.
         certificates: the certificate for the Secret that shardwright makes; None without TLS, or if the user makes it.
-
-    Raises:
-        ValueError: pods have no container for one of the processes.
     """
     return tuple(_manifests(spec, processes, members, appendonly, certificates))
 
@@ -83,12 +85,12 @@ def pods_of(spec: ClusterSpec) -> KubernetesSpec:
 
 def public_configuration(spec: ClusterSpec, processes: Sequence[Process]) -> str:
     """The configuration of the servers, without users, passwords, and the address that each server announces."""
-    return "\n".join(_configuration(spec, _server(processes))[0])
+    return "\n".join(_configuration(spec, processes[0])[0])
 
 
 def wanted_members(spec: ClusterSpec) -> dict[str, int]:
     """The number of pods for each shard, according to `cluster.yml`."""
-    return dict.fromkeys(shard_names(spec.shards), 1 + spec.replicas)
+    return dict.fromkeys(shards_of(spec), 1 + spec.replicas)
 
 
 def _manifests(
@@ -98,11 +100,11 @@ def _manifests(
     appendonly: str,
     certificates: Certificates | None,
 ) -> Iterator[Manifest]:
-    kube, server = pods_of(spec), _server(processes)
+    kube, server = pods_of(spec), processes[0]
     public, secret = _configuration(spec, server)
     if appendonly:
         public = with_appendonly("\n".join(public), appendonly).splitlines()
-    common = _common(spec, kube)
+    common = {**_common(spec, kube), **container_values(spec, kube, processes)}
     if kube.made_class is not None:
         values = {**common, **asdict(kube.made_class), "storage_class": kube.storage_class}
         yield _made("StorageClass", kube.storage_class, "storage-class", values)
@@ -116,23 +118,24 @@ def _manifests(
         for pod in (f"{set_name(spec.name, shard)}-{n}" for n in range(count)):
             yield _made("Service", pod, "service-pod", {**common, "pod": pod, "shard": shard})
     yield _made("ConfigMap", spec.name, "config-map", {**common, **_scripts(spec), "configuration": public})
-    if secret:
-        text = "".join(f"{line}\n" for line in secret)
-        yield _secret(spec.name, common, {"server.conf": text})
+    if (files := other_files(spec, kube, processes, sidecars=False)) or secret:
+        yield _secret(spec.name, common, {"server.conf": "\n".join(secret) + "\n", **files})
+    if scripts := other_files(spec, kube, processes, sidecars=True):
+        yield _secret(sidecar_secret(spec.name), common, scripts)
     if certificates is not None:
         leaf = certificates.hosts[PODS]
         fields = {"tls.crt": leaf.certificate, "tls.key": leaf.key.reveal(), "ca.crt": certificates.ca}
-        yield _secret(_tls_secret(spec), common, fields)
+        yield _secret(tls_secret(spec), common, fields)
     yield _made("NetworkPolicy", spec.name, "network-policy", {**common, "adopt": kube.adopt})
     yield _made("PodDisruptionBudget", spec.name, "disruption-budget", common)
-    pod_values = {**common, **_pod(spec, kube, server), "has_secret": bool(secret)}
+    pod_values = {**common, **_pod(spec, kube, server), "has_secret": bool(secret or files)}
     for shard, count in members.items():
         values = {**pod_values, "set": set_name(spec.name, shard), "shard": shard, "members": count}
         made = _made("StatefulSet", set_name(spec.name, shard), "stateful-set", values)
         yield replace(made, volumes=kube.storage_size)
 
 
-def _tls_secret(spec: ClusterSpec) -> str:
+def tls_secret(spec: ClusterSpec) -> str:
     """The name of the Secret with the pods' certificate; empty without TLS."""
     return (spec.tls.secret or f"{spec.name}-tls") if spec.tls is not None else ""
 
@@ -151,31 +154,9 @@ def _made(kind: str, name: str, template: str, values: Mapping[str, object], *, 
     return Manifest(kind, name, render(f"kubernetes/{template}.yaml.j2", values), secret)
 
 
-def _server(processes: Sequence[Process]) -> Process:
-    strange = [process.name for process in processes if process.name != SERVER]
-    if strange or not processes:
-        raise ValueError(f"pods have a container for {SERVER!r} alone, and not for {', '.join(strange)}")
-    return processes[0]
-
-
 def _configuration(spec: ClusterSpec, server: Process) -> tuple[list[str], list[str]]:
     """The lines of the server's configuration: public ones, and those with users and passwords."""
-    port = pods_of(spec).port
-    data, run = f"{VOLUME}/{port}", f"{VOLUME}/run/{port}"
-    ports = {name: port + distance for name, distance in server.ports.items()}
-    home = Home(
-        "all pods",
-        "0.0.0.0",  # noqa: S104 - a pod's own
-        ports,
-        data,
-        f"{run}/server.pid",
-        "",
-        notify=False,
-        ca=f"{CERTIFICATES}/ca.crt",
-        certificate=f"{CERTIFICATES}/tls.crt",
-        key=f"{CERTIFICATES}/tls.key",
-    )
-    lines = server.files[0].render(home).splitlines()
+    lines = server.files[0].render(home_of(spec, pods_of(spec), server)).splitlines()
     secret = [line for line in lines if line.partition(" ")[0] in SECRETS]
     return [line for line in lines if line not in secret], secret
 
@@ -198,8 +179,6 @@ def _scripts(spec: ClusterSpec) -> dict[str, object]:
         "data_root": VOLUME,
         "run_root": f"{VOLUME}/run",
         "server": f"{engine_of(spec.engine.product.value).product}-server",
-        "keeps": "",
-        "sentinels": "",
         "user": "",
         "tls": spec.tls is not None,
         "tls_offset": 0,
@@ -210,6 +189,13 @@ def _scripts(spec: ClusterSpec) -> dict[str, object]:
     }
 
 
+def _scraping(spec: ClusterSpec, kube: KubernetesSpec) -> dict[str, str]:
+    """The annotations by which Prometheus finds the exporter of the server. They can name only one port."""
+    if spec.exporter is None:
+        return {}
+    return {"prometheus.io/scrape": "true", "prometheus.io/port": str(kube.port + spec.exporter.port_offset)}
+
+
 def _pod(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, object]:
     return {
         "stop": round(server.stop),
@@ -217,14 +203,14 @@ def _pod(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, 
         "apart": _APART.get(spec.spread, ""),
         "image": kube.image,
         "pull_policy": kube.pull_policy,
-        "annotations": kube.annotations,
+        "annotations": [*(_scraping(spec, kube) | dict(kube.annotations)).items()],
         "pod": kube.pod,
         "resources": kube.resources,
         "storage_class": kube.storage_class,
         "default_class": not kube.storage_class and kube.export is None,
         "storage_size": kube.storage_size,
         "volume": VOLUME,
-        "tls_secret": _tls_secret(spec),
+        "tls_secret": tls_secret(spec),
         "certificates": CERTIFICATES,
         "config_root": CONFIG,
     }

@@ -22,6 +22,11 @@ def shard_names(count: int) -> tuple[str, ...]:
     return tuple(f"shard-{n + 1}" for n in range(count))
 
 
+def shards_of(spec: ClusterSpec) -> tuple[str, ...]:
+    """The shards that `cluster.yml` asks for. With Sentinels there is one, and its first pod is ``NAME-server-0``."""
+    return ("server",) if spec.sentinel else shard_names(spec.shards)
+
+
 def declared_seats(spec: ClusterSpec) -> tuple[Seat, ...]:
     """The seats that `cluster.yml` asks for, before pods have nodes.
 
@@ -31,7 +36,7 @@ def declared_seats(spec: ClusterSpec) -> tuple[Seat, ...]:
 
 
 def _declared(spec: ClusterSpec) -> Iterator[Seat]:
-    for shard in shard_names(spec.shards):
+    for shard in shards_of(spec):
         for member in range(1 + spec.replicas):
             name = f"{set_name(spec.name, shard)}-{member}"
             yield Seat(name, host=name, zone=name, shard=shard)

@@ -34,6 +34,18 @@ _MOUNT = re.compile(r"Mounting arguments:.* (?P<source>\S+) \S+\nOutput: (?P<out
 
 
 @dataclass(frozen=True, slots=True)
+class StoppedContainer:
+    """A container beside the server that does not run. `reason` and `words` are as in `PodState`."""
+
+    name: str
+    reason: str
+    words: str
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, (f"its {self.name} does not run", self.reason, " ".join(self.words.split()))))
+
+
+@dataclass(frozen=True, slots=True)
 class PodState:
     """The state of one pod.
 
@@ -49,6 +61,8 @@ class PodState:
         image: the image of the server.
         reason: why it does not run, as the API calls it; empty if unknown.
         words: the message of the API or the server about that.
+        stopped: the other containers that should run, and do not.
+        created: when it was created, as in RFC 3339.
     """
 
     name: str
@@ -62,15 +76,22 @@ class PodState:
     address: str = ""
     reason: str = ""
     words: str = ""
+    stopped: tuple[StoppedContainer, ...] = ()
+    created: str = ""
 
 
 def pod_state(pod: Object) -> PodState:
     """Read a pod from its API object."""
     meta, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
     labels = meta.get("labels") or {}
-    server: Object = next(iter(status.get("containerStatuses") or ()), {})
+    every = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    others = {one.get("name"): one for one in every}
+    server: Object = others.pop(spec["containers"][0].get("name"), {})
+    stopped = tuple(StoppedContainer(name, *_why(one, status)) for name, one in others.items() if not _works(one))
     state: Object = server.get("state") or {}
     reason, words = _why(server, status)
+    if not reason and "running" not in state:  # it waits for the containers that start before it
+        reason, words = next(((one.reason, f"{one.name}: {one.words}") for one in stopped if one.reason), ("", ""))
     return PodState(
         name=meta["name"],
         uid=meta["uid"],
@@ -83,7 +104,14 @@ def pod_state(pod: Object) -> PodState:
         address=status.get("podIP") or "",
         reason=reason,
         words=words,
+        stopped=stopped,
+        created=meta.get("creationTimestamp") or "",
     )
+
+
+def _works(container: Object) -> bool:
+    """Whether a container runs, or is an init container that has done its work."""
+    return "running" in (container.get("state") or {}) or bool(container.get("ready"))
 
 
 def _why(server: Object, status: Object) -> tuple[str, str]:

@@ -5,13 +5,16 @@ Pods that match `kubernetes.adopt` are seats, too. They are leaving, so a deploy
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.process import seat_name
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.platforms.kubernetes.containers import service_name
 from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.watch_pods import selector
@@ -25,11 +28,13 @@ class Places:
     """The nodes, zones and addresses of a cluster's pods. This is their `ports.Addresses`.
 
     Each pod has a Service of its own. We and the other servers use the address of that Service. Adopted pods have none.
+    With Sentinels, `endpoints` has the names of the Services, and only `addresses` their IP addresses.
     """
 
     seats: tuple[Seat, ...] = ()
     endpoints: dict[str, Endpoint] = field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
+    addresses: dict[str, str] = field(default_factory=dict)
 
     def endpoint(self, seat: Seat) -> Endpoint:
         """See `ports.Addresses.endpoint`."""
@@ -37,6 +42,14 @@ class Places:
             text = f"{seat} has no address: there is no Service of that name"
             raise ObservationError("address-unknown", text, hint="deploy: it makes the Service again")
         return self.endpoints[seat.name]
+
+    def connect(self, seat: Seat, endpoint: Endpoint, timeout: float) -> socket.socket:
+        """Connect to a Service by its address, without the DNS of Kubernetes.
+
+        Raises:
+            OSError: the connection failed.
+        """
+        return socket.create_connection((self.addresses[seat_name(seat)], endpoint.port), timeout)
 
     def look(self, api: Api, spec: ClusterSpec, pods: Mapping[str, PodState]) -> None:
         """Read the current places of these pods, and of those to adopt.
@@ -61,6 +74,9 @@ class Places:
             for service in api.objects("Service", f"{selector(spec.name)},shardwright/shard")
         }
         addresses |= {pod.name: pod.address for pod in adopted if pod.address}
+        self.addresses = addresses
+        if spec.sentinel:
+            addresses = {name: service_name(pods_of(spec), name) for name in addresses}
         self.endpoints = {name: Endpoint(host, port, port + spec.bus_offset) for name, host in addresses.items()}
 
 

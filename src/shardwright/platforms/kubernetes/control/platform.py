@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.errors import ObservationError
@@ -23,11 +24,13 @@ from shardwright.platforms.kubernetes.control.look_pods import Places
 from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.stale_containers import stale_containers, stopped_sidecars
 from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.volumes import (
     check_class,
     growing_volumes,
     read_claims,
+    refuse_other_mode,
     refuse_second_cluster,
     resized_claims,
 )
@@ -90,6 +93,8 @@ class KubernetesPlatform:
     def connect(self) -> Connect | None:
         """See `Platform.connect`."""
         direct = pods_of(self.spec).access is Access.DIRECT
+        if direct and self.spec.sentinel:
+            return self.places.connect
         return None if direct else PodStreams(self.api).connect
 
     @property
@@ -109,7 +114,8 @@ class KubernetesPlatform:
             return None
         text = public_configuration(self.spec, self.processes)
         image = pods_of(self.spec).image
-        return PodSupervisor(self.api, self._wait, self.spec.name, image, text, lambda: self._named, self.places)
+        stale = partial(stale_containers, self.api, self.spec)
+        return PodSupervisor(self.api, self._wait, self.spec.name, image, text, lambda: self._named, self.places, stale)
 
     @property
     def left_out(self) -> tuple[str, ...]:
@@ -144,6 +150,7 @@ class KubernetesPlatform:
         found = tuple(s for s in self._look_running() if s.name in self.places.endpoints) if self.creates_pods else ()
         if not found:
             return ()
+        refuse_other_mode(self.spec, read_claims(self.api, self.spec))
         self._remember_lines()
         wanted = self._manifests(wanted_members(self.spec))
         return found if compare(self.api, (m for m in wanted if m.kind in _CONFIGURATION), self.allowed) else ()
@@ -163,6 +170,8 @@ class KubernetesPlatform:
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
         self.places.look(self.api, self.spec, pods)
+        if not self.restarts:  # else the run restarts these pods, or says that they need it
+            self.places.findings += tuple(stopped_sidecars(pods.values()))
         return self.places.seats
 
     def settle(self, report: Report) -> None:
@@ -234,6 +243,7 @@ class KubernetesPlatform:
     def _bring(self) -> None:
         """Update the nodes and the objects. Keeps surplus pods, because they may still have data."""
         claims = read_claims(self.api, self.spec)
+        refuse_other_mode(self.spec, claims)
         if not claims:
             refuse_second_cluster(self.api, self.spec.name, self.allowed)
         if any(f"data-{seat.name}" not in claims for seat in declared_seats(self.spec)):

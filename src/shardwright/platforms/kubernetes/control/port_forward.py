@@ -17,6 +17,7 @@ from typing import cast
 from urllib.parse import urlsplit
 
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.connection import ApiConnection
@@ -54,7 +55,7 @@ class PodStreams:
         stream: socket.socket = connection.sock
         try:
             stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            path = f"{login.path}{self._api.path('Pod', seat.name, 'portforward')}?ports={endpoint.port}"
+            path = f"{login.path}{self._api.path('Pod', seat_name(seat), 'portforward')}?ports={endpoint.port}"
             rest = _upgrade(stream, path, urlsplit(login.server).netloc, login.headers)
         except BaseException:
             stream.close()

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 
 from shardwright.errors import ShardwrightError
+from shardwright.model.process import SERVER
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.look_pods import Places
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.server.start_lines import start_lines
 
 
@@ -24,6 +26,7 @@ class PodSupervisor:
         configuration: the new configuration of the servers, without passwords.
         named: gives the settings in the previous configuration. Those that were removed return to their defaults.
         places: the addresses that the servers announce. A server only gets a new address when it starts.
+        stale: tells which of these pods must restart for another container than the server, and why.
     """
 
     def __init__(
@@ -35,7 +38,9 @@ class PodSupervisor:
         configuration: str,
         named: Callable[[], Collection[str]],
         places: Places,
+        stale: Callable[[Collection[PodState]], Mapping[str, str]] = lambda _: {},
     ) -> None:
+        self._stale = stale
         self._api, self._wait, self._cluster, self._image = api, wait, cluster, image
         self._lines, self._named, self._places = start_lines(configuration), named, places
 
@@ -48,10 +53,12 @@ class PodSupervisor:
         """
         revisions = read_revisions(self._api, self._cluster)
         found = {}
-        for pod in read_pods(self._api, self._cluster).values():
+        pods = read_pods(self._api, self._cluster).values()
+        stale = self._stale(pods)
+        for pod in pods:
             if pod.name not in self._places.endpoints:
                 continue
-            old = revisions.get(pod.shard, pod.revision) != pod.revision
+            old = revisions.get(pod.shard, pod.revision) != pod.revision and pod.image == self._image
             lines = {**self._lines, "cluster-announce-ip": self._places.endpoints[pod.name].host}
             found[Seat(pod.name, pod.node)] = StartState(
                 pid=0,
@@ -59,7 +66,7 @@ class PodSupervisor:
                 rewritten=True,
                 lines=lines,
                 named=frozenset((*lines, *self._named())),
-                reason="its pod is of an older template" if old and pod.image == self._image else "",
+                reason="its pod is of an older template" if old else stale.get(pod.name, ""),
             )
         return found
 
@@ -77,6 +84,6 @@ class PodSupervisor:
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`. Gives the last lines of the log."""
         try:
-            return self._api.text(self._api.path("Pod", node.name, "log"), tailLines="5")
+            return self._api.text(self._api.path("Pod", node.name, "log"), container=SERVER, tailLines="5")
         except ShardwrightError:  # there is no log yet, or we lack the right to read it
             return ""

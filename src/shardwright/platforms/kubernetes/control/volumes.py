@@ -15,6 +15,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim, pods_of
+from shardwright.platforms.kubernetes.pod_seats import set_name, shards_of
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.quantity import bytes_of_quantity
@@ -46,6 +47,18 @@ def refuse_second_cluster(api: Api, cluster: str, allowed: Collection[str]) -> N
         hazard = Hazard("starts-second-cluster", cluster, text)
         if refusal := missing_consent((hazard,), allowed, f"the deploy to namespace {api.namespace}"):
             raise refusal
+
+
+def refuse_other_mode(spec: ClusterSpec, claims: Collection[str]) -> None:
+    """Reject a changed `mode`: new, empty pods would replace those with the data.
+
+    Raises:
+        PlanError: ``pods-of-other-mode``.
+    """
+    ours = f"data-{set_name(spec.name, shards_of(spec)[0])}".rstrip("1")
+    if others := sorted(name for name in claims if name.startswith("data-") and not name.startswith(ours)):
+        text = f"cluster.yml has mode: {spec.mode}, and {', '.join(others)} have the data of the other mode"
+        raise PlanError("pods-of-other-mode", text, hint="put mode back; or give the new deployment another name")
 
 
 def resized_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[Manifest]:

@@ -153,11 +153,16 @@ def _why(pod: PodState | None) -> tuple[str, str]:
         return "", ""
     if pod.leaving and not pod.reason:
         return "Terminating", f"it has not ended on node {pod.node}"
+    if pod.running and pod.stopped:
+        return pod.stopped[0].reason, f"its {pod.stopped[0].name} does not run. {pod.stopped[0].words}".strip()
     return pod.reason, pod.words
 
 
 def _runs(pod: PodState | None, old: str) -> bool:
-    return pod is not None and pod.running and not pod.leaving and pod.uid != old
+    """Whether the wait for a pod is over. A failed sidecar stops a rolling restart, but not the deploy that mends it."""
+    if pod is None or not pod.running or pod.leaving or pod.uid == old:
+        return False
+    return all(one.reason and not old for one in pod.stopped)
 
 
 def _not_running(reasons: Mapping[str, tuple[str, str]], wanted: int, waited: float, namespace: str) -> ApplyError:

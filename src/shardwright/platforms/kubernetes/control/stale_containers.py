@@ -1,0 +1,55 @@
+"""Finds pods that must restart for a container beside their server.
+
+Sentinels read their certificate only at the start, and sidecars their scripts. The usual checksum in the pod's template
+would publish a hash of passwords. So this compares times, all from the clock of the API server.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.containers import sidecar_secret
+from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.watch_pods import selector
+from shardwright.platforms.kubernetes.manifests import tls_secret
+from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.spec.model import ClusterSpec
+
+
+def stale_containers(api: Api, spec: ClusterSpec, pods: Iterable[PodState]) -> dict[str, str]:
+    """Why pods must restart, by name. Leaves out those that need not.
+
+    Raises:
+        ShardwrightError: the API server rejects a request.
+    """
+    changes = [*_changes(api, spec)]
+    found = {pod.name: [*(why for time, why in changes if time > pod.created), *map(str, pod.stopped)] for pod in pods}
+    return {name: reasons[0] for name, reasons in found.items() if reasons}
+
+
+def stopped_sidecars(pods: Iterable[PodState]) -> Iterator[Finding]:
+    """A warning for each container that does not run beside a running server."""
+    hint = f"correct what it names, then run  shardwright deploy {ENVIRONMENT}"
+    for pod in pods:
+        for one in pod.stopped if pod.running else ():
+            yield Finding("sidecar-stopped", Severity.WARNING, pod.name, f"{pod.name}: {one}", hint)
+
+
+def _changes(api: Api, spec: ClusterSpec) -> Iterator[tuple[str, str]]:
+    """When something last changed that a container reads only at its start, and what it is."""
+    if spec.exporter or spec.haproxy:
+        yield _written(api, sidecar_secret(spec.name)), "its sidecars have a new configuration"
+    if spec.sentinel and spec.tls:
+        yield _written(api, tls_secret(spec)), "its Sentinel reads the new certificate at the start"
+    for service in api.objects("Service", f"{selector(spec.name)},shardwright/shard") if spec.haproxy else ():
+        meta = service["metadata"]
+        yield meta["creationTimestamp"], f"its haproxy looks up the new Service {meta['name']} at the start"
+
+
+def _written(api: Api, secret: str) -> str:
+    """When the data of a Secret was last written, as in RFC 3339; empty if that is unknown."""
+    writers = (api.get("Secret", secret) or {}).get("metadata", {}).get("managedFields") or ()
+    fields = {"f:data", "f:stringData"}
+    return max((str(one.get("time", "")) for one in writers if fields & {*one.get("fieldsV1", ())}), default="")
