@@ -4,3 +4,7 @@ Imports no Ansible: the functions only need a way to run scripts on a host. Ansi
 (`ansible_collections/shardwright/deploy`) and contain as little as possible. Scripts and decisions are the same as with
 pyinfra; any difference is a bug.
 """
+
+from shardwright.frontends.garbage_collection import collect_rarely
+
+collect_rarely()

@@ -22,6 +22,7 @@ from shardwright.frontends.cli.ledger import ledger
 from shardwright.frontends.cli.schema import schema
 from shardwright.frontends.cli.servers import cli, connect, status, targets
 from shardwright.frontends.cli.storage import storage
+from shardwright.frontends.garbage_collection import collect_rarely
 from shardwright.report.closed_pipe import outlive_readers
 
 
@@ -30,6 +31,7 @@ class _Program(click.Group):
 
     def main(self, *args: Any, **kwargs: Any) -> Any:
         """Runs a command to its end, even if its output is closed."""
+        collect_rarely()
         outlive_readers()
         return super().main(*args, **kwargs)
 

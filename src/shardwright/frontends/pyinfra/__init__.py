@@ -6,5 +6,8 @@ Only this package imports pyinfra. It makes no decisions about clusters: a `Blue
 
 import sys
 
+from shardwright.frontends.garbage_collection import collect_rarely
+
+collect_rarely()
 # pyinfra disables bytecode, to leave no deploy.pyc. In a checkout, every run would then compile shardwright again.
 sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)

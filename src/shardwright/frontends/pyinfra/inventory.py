@@ -14,7 +14,7 @@ from pyinfra import config
 from pyinfra.context import ctx_state
 
 from shardwright.app import environment, find_environment
-from shardwright.errors import Problem, SpecError, unchanged
+from shardwright.errors import Problem, ShardwrightError, SpecError, unchanged
 from shardwright.frontends.pyinfra import hooks, jump, pyinfra_speedups, run_state, spinner
 from shardwright.frontends.pyinfra.record import command_of, record_failure
 from shardwright.report.closed_pipe import outlive_readers
@@ -68,7 +68,7 @@ def load_inventory(inventory_file: str) -> dict[str, Hosts]:
             loaded = environment.load(path)
             _refuse_missing_keys(loaded)
             found = hosts(loaded)
-    except SpecError as error:
+    except ShardwrightError as error:
         print(f"ERROR {error}", file=sys.stderr, flush=True)
         raise SystemExit(error.exit_code) from None
     config.CONNECT_TIMEOUT = CONNECT_SECONDS

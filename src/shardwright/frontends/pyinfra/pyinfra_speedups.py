@@ -1,13 +1,10 @@
-"""Skips unnecessary work: in pyinfra, for every operation on every host; in Python, at exit.
+"""Skips unnecessary work that pyinfra does for every operation on every host.
 
-This was a quarter of the CPU time of a run without changes on six hosts, and most of it grew with the number of hosts.
 The results of pyinfra stay the same. If a version of pyinfra has other names, nothing is skipped.
 """
 
 from __future__ import annotations
 
-import atexit
-import gc
 import inspect
 from functools import cache, partial
 
@@ -23,5 +20,3 @@ def speed_up() -> None:
     # pyinfra derives the arguments that every operation has from its own annotations, which never change.
     if hasattr(arguments, "all_global_arguments"):
         arguments.all_global_arguments = cache(arguments.all_global_arguments)
-    # At exit, a search for reference cycles is useless: the owners of open resources close them.
-    atexit.register(gc.freeze)

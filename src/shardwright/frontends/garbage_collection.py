@@ -1,0 +1,15 @@
+"""Makes Python search for reference cycles less often. Most objects of a run come from imports, and live to its end."""
+
+from __future__ import annotations
+
+import atexit
+import gc
+
+NEW_OBJECTS = 100_000
+"""Number of new objects between two searches. The default of Python 3.11 is 700."""
+
+
+def collect_rarely() -> None:
+    """Call it before the large imports. There is no search at exit: the owners of open resources close them."""
+    gc.set_threshold(NEW_OBJECTS)
+    atexit.register(gc.freeze)
