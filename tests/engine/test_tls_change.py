@@ -35,15 +35,16 @@ def test_clients_notice_no_change_to_tls_and_back(tmp_path: Path, binary: Path) 
         assert pids == [server.process.pid for server in cluster.made.servers if server.process]
 
 
-@pytest.mark.parametrize("fatal", [1, 3, 7, 10, 12, 14, 17, 20])
-def test_a_killed_change_is_finished_by_the_next_run(tmp_path: Path, fatal: int) -> None:
+@pytest.mark.parametrize("seed", range(5))
+def test_a_killed_change_is_finished_by_the_next_run(tmp_path: Path, seed: int) -> None:
+    """Ten kills in all. Each server gets four changes on the way to TLS, and three on the way back."""
+    chance = random.Random(seed)
     with encrypted(tmp_path) as cluster:
-        for ports in (BOTH, PLAIN):
+        for ports, effects in ((BOTH, 24), (PLAIN, 18)):
             with cluster.writing(tls=False) as told:
-                try:
-                    cluster.deploy(ports, fatal)
-                except Death:
-                    time.sleep(0.5)
+                with pytest.raises(Death):
+                    cluster.deploy(ports, chance.randint(1, effects))
+                time.sleep(0.5)
                 proof = cluster.deploy(ports)
             assert proof.report.healthy, proof.report.findings
             assert told.failed == []

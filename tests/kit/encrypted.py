@@ -28,6 +28,7 @@ from shardwright.modes.cluster.control.run import RunResult, form_and_verify, ve
 from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal
 from shardwright.modes.replication.control.tls_change import TlsChange
 from shardwright.modes.run_context import RunContext
+from shardwright.spec.tls_model import Tls
 
 OFFSET = 20_000
 PLAIN, BOTH, TLS = (True, False), (True, True), (False, True)
@@ -81,7 +82,8 @@ class Encrypted:
         transport = RespTransport(self, connect=tls.open if tls else None)
         dying = Dying(transport, fatal)
         change = TlsChange(dying, RealClock(), self.files, transport.reconnect, tls.served if tls else None)
-        renewal = CertificateRenewal(certificates, tls.served, dying, RealClock()) if tls else None
+        section = Tls("", plain=self.ports[0])
+        renewal = CertificateRenewal(certificates, tls.served, dying, RealClock(), tls=section) if tls else None
         try:
             yield RunContext(dying, RealClock(), tls=change, certificates=renewal)
         finally:

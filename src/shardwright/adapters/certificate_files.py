@@ -12,7 +12,6 @@ import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
@@ -189,16 +188,37 @@ class _OwnCa:
     password: Secret | None
 
     def prepare(self, cluster: str) -> str:
-        """Make the CA if both files are missing, and encrypt its key if there is a password. Returns its certificate."""
+        """Make the CA if there is none, and check that its key is protected as asked. Returns its certificate."""
+        usual = self.certificate.with_suffix(".key")
+        if usual.exists() and usual != self.key:
+            raise self._error(f"the key is still in {usual}", f"mv -i {usual} {self.key}")
         if not self.certificate.exists():
-            if self.key.exists():
-                raise self._error(f"a key without {self.certificate}", "copy that file from where the CA was made")
+            self._make(cluster)
+        if self.password in (None, Secret(UNREAD)) or not self.key.exists():
+            return self.certificate.read_text("utf-8")
+        if not is_encrypted(self._text()):
+            hint = f"openssl pkey -aes256 -in {self.key} -out {self.key}.new && mv {self.key}.new {self.key}"
+            raise self._error("a key that is not encrypted", hint)
+        return self.issuer.certificate  # a wrong password shows now, and not at the next renewal
+
+    def _make(self, cluster: str) -> None:
+        """Write both files. Continues where a killed run stopped, and never replaces a key."""
+        pending = self.certificate.with_suffix(".pending")
+        if not self.key.exists():
+            self._require_password()
             made = new_ca(cluster, current_time())
-            self._save(made.key)
-            _write(self.certificate, made.certificate, 0o644)
-        elif self.password not in (None, Secret(UNREAD)) and self.key.exists() and not is_encrypted(self._text()):
-            self._save(self.issuer.key)
-        return self.certificate.read_text("utf-8")
+            key = made.key if self.password is None else encrypt_key(made.key, self.password)
+            _write(pending, made.certificate, 0o644)
+            _write(self.key, key.reveal(), 0o600)
+        elif not pending.exists():
+            hint = "copy that file from where the CA was made; or delete the key to get a new CA"
+            raise self._error(f"a key without {self.certificate}", hint)
+        pending.replace(self.certificate)
+
+    @property
+    def at_hand(self) -> bool:
+        """Whether this run has the key. If not, valid certificates stay, and `verify` warns before they expire."""
+        return self.key.exists() and self.password != Secret(UNREAD)
 
     @cached_property
     def issuer(self) -> Leaf:
@@ -215,16 +235,12 @@ class _OwnCa:
     def _text(self) -> str:
         return read_regular(self.key, MOST_BYTES)[0].decode("utf-8", "replace")
 
-    def _save(self, key: Secret) -> None:
-        self._require_password()
-        _write(self.key.resolve(), (key if self.password is None else encrypt_key(key, self.password)).reveal(), 0o600)
-
     def _require_password(self) -> None:
         if self.password == Secret(UNREAD):
             raise self._error("this command does not read tls.ca_password", "deploy first")
 
     def _error(self, found: str, hint: str) -> SpecError:
-        wanted = "the CA's key and certificate, to issue a certificate"
+        wanted = "the CA's key, as cluster.yml describes it"
         return SpecError([Problem("tls-ca-key", "tls.ca_key", f"{self.key}: {found}", wanted, hint)])
 
 
@@ -244,15 +260,13 @@ def _leaf(directory: Path, ca: _OwnCa, trusted: str, name: str, names: tuple[str
     """Return the certificate in the directory, or a new one if that has a fault or expires soon."""
     path, now = directory / f"{name}.pem", current_time()
     kept = _split(path.read_text("utf-8")) if path.exists() else None
-    if kept is not None and _is_good(kept, trusted, names, now):
+    if kept is not None and any(faults(trusted, kept, one, now) for one in names):
+        kept = None
+    if kept is not None and (days_left(kept.certificate, now) > RENEW_DAYS or not ca.at_hand):
         return kept
     made = new_leaf(ca.issuer, names, now)
     _write(path, made.pem, 0o600)
     return made
-
-
-def _is_good(leaf: Leaf, trusted: str, names: tuple[str, ...], now: datetime) -> bool:
-    return days_left(leaf.certificate, now) > RENEW_DAYS and not any(faults(trusted, leaf, n, now) for n in names)
 
 
 def _split(pem: str) -> Leaf | None:
@@ -267,4 +281,6 @@ def _write(path: Path, text: str, mode: int) -> None:
     fresh.unlink(missing_ok=True)
     with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "w", encoding="utf-8") as file:
         file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
     fresh.replace(path)

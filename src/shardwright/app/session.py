@@ -227,12 +227,14 @@ class Session:
 
     def _renewal(self, transport: Transport) -> CertificateRenewal | None:
         """Return what renews the servers' certificates; None if they have none."""
-        certificates = self.environment.certificates
-        if certificates is None or self.tls is None:
+        certificates, tls = self.environment.certificates, self.environment.spec.tls
+        if certificates is None or tls is None or self.tls is None:
             return None
         from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal  # slow to import
 
-        return CertificateRenewal(certificates, self.tls.served, transport, RealClock(), self.platform.writes_files)
+        return CertificateRenewal(
+            certificates, self.tls.served, transport, RealClock(), self.platform.writes_files, tls=tls
+        )
 
     def _tls_change(self, transport: Transport) -> TlsChange | None:
         """Return what changes the ports and the encryption of running servers; None for pods, which must be stopped."""

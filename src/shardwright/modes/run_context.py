@@ -74,9 +74,7 @@ class RunContext:
 
     def encryption_findings(self, seats: Sequence[Seat]) -> tuple[Finding, ...]:
         """Findings about the servers' certificates, ports and encryption; none if `cluster.yml` has no TLS."""
-        if self.certificates is None:
-            return ()
-        return (*self.certificates.findings(seats), *(self.tls.findings(seats) if self.tls is not None else ()))
+        return self.certificates.findings(seats) if self.certificates is not None else ()
 
     def change_encryption(self, seats: Sequence[Seat], reviewed: Collection[str] | None = None) -> None:
         """Make running servers load new certificates, and change their ports and encryption.

@@ -67,6 +67,9 @@ def _check_options(draft: Draft, section: TlsSection) -> None:
     if (section.ca or section.secret) and (section.ca_key or is_given(section.ca_password)):
         hint = "remove ca_key and ca_password: shardwright does not need the key of your CA"
         draft.refuse("tls-options", ("tls",), "your own certificates and a CA's key", "one of them", hint)
+    elif section.ca_key and not is_given(section.ca_password) and not section.ca_key.startswith(("/", "~")):
+        hint = "add ca_password, or write an absolute path outside of the project: git would take the key"
+        draft.refuse("tls-options", ("tls", "ca_key"), "an unencrypted key in the project", "a protected one", hint)
     at = ("tls", "certificate_users")
     if section.certificate_users and section.auth_clients == AuthClients.NO:
         draft.refuse("tls-options", at, "auth_clients: no", "yes or optional", "remove auth_clients")

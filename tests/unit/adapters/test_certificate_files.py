@@ -73,20 +73,32 @@ def test_the_key_of_the_ca_is_encrypted_kept_elsewhere_and_never_replaced(tmp_pa
         return replace(lab(), tls=Tls(str(directory), ca_key=str(key), ca_password=word))
 
     certificates_of(made_in(tmp_path))
-    (directory / "ca.key").rename(vault)
-    certificates_of(spec("right"))
+    with pytest.raises(SpecError, match="is still in"):
+        certificates_of(spec("right"))
+    plain = (directory / "ca.key").rename(tmp_path / "plain.key")
+    with pytest.raises(SpecError, match="not encrypted"):
+        certificates_of(spec("right", plain))
+    openssl("pkey", "-aes256", "-in", plain, "-out", vault, "-passout", "pass:right")
+    assert certificates_of(spec("right")) is not None
+    vault.unlink()
+    (directory / "ca.crt").unlink()
+    first = certificates_of(spec("right"))
     public = openssl("x509", "-in", directory / "ca.crt", "-noout", "-pubkey")
     assert openssl("pkey", "-in", vault, "-passin", "pass:right", "-pubout") == public
     with pytest.raises(AssertionError):
         openssl("pkey", "-in", vault, "-passin", "pass:wrong")
 
     offline, foreign = tmp_path / "offline.key", Authority(tmp_path).key
-    assert certificates_of(spec("right", offline)) is not None
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(certificate_files, "current_time", lambda: current_time() + timedelta(days=310))
+        kept = certificates_of(spec("right", offline))
+    assert first is not None
+    assert kept == replace(first, ca_key=str(offline)), "valid certificates serve until the key is back"
     (directory / "h1.pem").unlink()
     before = {path: path.read_bytes() for path in tmp_path.rglob("*.*")}
     for wrong, words in (
         (spec("right", offline), "no such file"),
-        (spec("right", foreign), "the key of another CA"),
+        (spec(None, foreign), "the key of another CA"),
         (spec("wrong"), "does not decrypt"),
         (spec(None), "does not decrypt"),
         (spec(UNREAD), "deploy first"),

@@ -12,9 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from shardwright.errors import PlanError
-from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Until
-from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count
@@ -30,9 +28,8 @@ OPTIONS = {"tls-auth-clients-user": "off", "tls-expected-peer-name": "", "tls-au
 Servers must not reload certificates by themselves: that could undo a newer ``CONFIG SET``."""
 BUS_PROTECTED = "cluster-bus-port-protected-mode"
 """Newer versions of Redis refuse a cluster bus without TLS while this is on."""
-WAYS = ("port", "tls-port", "tls-cluster", "tls-replication")
 FILES = (TRUSTED, "tls-cert-file", "tls-key-file")
-SET_LIVE = (*WAYS, *FILES, AUTH, *OPTIONS, BUS_PROTECTED)
+SET_LIVE = ("port", "tls-port", "tls-cluster", "tls-replication", *FILES, AUTH, *OPTIONS, BUS_PROTECTED)
 """Settings for ports and encryption. They are changed live and never need a restart."""
 
 RENEW = "renew the links of the cluster bus"
@@ -101,12 +98,6 @@ class Change:
         return tuple(name for name in ("tls-port", *OPTIONS) if name in self.wants and name not in self.runs)
 
     @property
-    def differences(self) -> Settings:
-        """The wanted values of all settings that decide who can connect and how, if the server has others."""
-        names = [name for name in (*WAYS, TRUSTED, AUTH) if name in self.wants]
-        return {**{n: self.wants[n] for n in names if self.runs.get(n) != self.wants[n]}, **self.options}
-
-    @property
     def renews(self) -> bool:
         """Whether an interrupted run left the server in the state in which it keeps closing its links."""
         return self.runs.get(LINKS) == CLOSING != self.wants.get(LINKS)
@@ -148,14 +139,6 @@ def refuse_unknown_settings(changes: Iterable[Change]) -> None:
         text = f"tls in cluster.yml needs {' and '.join(names)}, which is unknown to {lacking[0].seat}{more}"
         hint = "take the change of tls back, and deploy an engine that has this setting first"
         raise PlanError("tls-unsupported", text, hint=hint)
-
-
-def tls_findings(changes: Iterable[Change]) -> Iterator[Finding]:
-    """Report servers that accept or open other connections than `cluster.yml` says."""
-    for change in changes:
-        if pairs := [f"{n} is {change.runs.get(n)!r}, wanted {value!r}" for n, value in change.differences.items()]:
-            hint = f"shardwright deploy {ENVIRONMENT}  changes it without a restart"
-            yield Finding("tls-settings", Severity.ERROR, str(change.seat), "; ".join(pairs), hint)
 
 
 def port_hazards(changes: Iterable[Change], clients: Mapping[Seat, int]) -> tuple[Hazard, ...]:

@@ -17,9 +17,12 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.replication.served_certificates import LIMIT, LIMIT_PODS, findings, load_phases, outdated
+from shardwright.modes.replication.tls_settings import required_settings, setting_findings
 from shardwright.ports import Answer, Clock, ReplyError, Transport
 from shardwright.server.certificates import current_time
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
+from shardwright.server.replies import parse_settings
+from shardwright.spec.tls_model import Tls
 
 TIMEOUT = 5.0
 """Time limit in seconds for one command to one server, including the connection."""
@@ -38,6 +41,7 @@ class CertificateRenewal:
         transport: the transport of the run.
         clock: tells the time and waits.
         writes_files: whether the same run updates the servers' files. If not, no certificate is loaded.
+        tls: the section `tls` of `cluster.yml`.
     """
 
     wanted: Certificates
@@ -45,6 +49,7 @@ class CertificateRenewal:
     transport: Transport
     clock: Clock
     writes_files: bool = True
+    tls: Tls = field(kw_only=True)
     done: list[Phase] = field(default_factory=list)
 
     def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
@@ -74,9 +79,17 @@ class CertificateRenewal:
             progress(ProgressEvent(Moment.FINISHED, phase.name))
 
     def findings(self, seats: Collection[Seat]) -> tuple[Finding, ...]:
-        """Findings about the certificates that the servers present to new connections."""
+        """Findings about the certificates that the servers present to new connections, and about their TLS settings."""
         addresses = {seat: self.transport.endpoint(seat).host for seat in seats}
-        return tuple(findings(self.wanted, self.served(seats), addresses, current_time()))
+        return (*findings(self.wanted, self.served(seats), addresses, current_time()), *self._setting_findings(seats))
+
+    def _setting_findings(self, seats: Collection[Seat]) -> Iterable[Finding]:
+        """Skips Sentinels, which have no `CONFIG`, and servers that other checks report as silent."""
+        required = required_settings(self.tls)
+        asked = dict.fromkeys(seats, (("CONFIG", "GET", "cluster-enabled", *required),))
+        answers = self.transport.ask(asked, timeout=TIMEOUT)
+        heard = {seat: one[0] for seat, one in answers.items() if not isinstance(one, Silence) and not _refusal(one)}
+        return setting_findings(required, {seat: parse_settings(reply) for seat, reply in heard.items()})
 
     def _load_until_served(self, phase: Phase, progress: Progress) -> tuple[Sequence[Seat], str]:
         """Tell servers to load their certificate until they present it, because pods see a changed Secret late.

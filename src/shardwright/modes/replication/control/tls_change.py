@@ -13,7 +13,6 @@ from shardwright.errors import ApplyError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
-from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wire import Silence
@@ -27,7 +26,6 @@ from shardwright.modes.replication.tls_phases import (
     Change,
     port_hazards,
     refuse_unknown_settings,
-    tls_findings,
     tls_phases,
 )
 from shardwright.ports import Answer, Clock, Command, ReplyError, Transport
@@ -73,10 +71,6 @@ class TlsChange:
         changes = self._changes(seats)
         refuse_unknown_settings(changes)
         return tls_phases(changes)
-
-    def findings(self, seats: Iterable[Seat]) -> tuple[Finding, ...]:
-        """Findings about servers whose ports or encryption differ from `cluster.yml`."""
-        return tuple(tls_findings(self._changes(seats)))
 
     def hazards(self, seats: Iterable[Seat]) -> tuple[Hazard, ...]:
         """The hazards of these phases."""
