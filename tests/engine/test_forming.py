@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 from tests.kit.clusters import assert_proved, codes, lab
-from tests.kit.releases import each_release
+from tests.kit.releases import NAMES, releases
 
 pytestmark = pytest.mark.engine
 
 
-@each_release
+@releases(*NAMES)
 def test_fresh_servers_become_the_proved_cluster(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, binary=binary) as made:
         report = made.deploy()

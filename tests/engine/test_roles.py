@@ -8,7 +8,7 @@ import pytest
 import redis
 from tests.kit.clusters import client
 from tests.kit.ports import block
-from tests.kit.releases import each_release
+from tests.kit.releases import NAMES, releases
 from tests.kit.servers import Servers
 
 from shardwright.engines import Role
@@ -75,7 +75,7 @@ def every(commands: str) -> set[str]:
     return {command for line in commands.split("\n") for command in line.split("|") if command}
 
 
-@each_release
+@releases(*NAMES)
 def test_roles_allow_their_purpose_and_no_dangerous_commands(tmp_path: Path, binary: Path) -> None:
     with block(1) as ports, Servers(tmp_path, ports, binary=binary) as made:
         at = client(made[0].port)
@@ -90,7 +90,7 @@ def test_roles_allow_their_purpose_and_no_dangerous_commands(tmp_path: Path, bin
             assert grants(told(at, role.value)) != grants(" ".join(rules)), role
 
 
-@each_release
+@releases(*NAMES)
 def test_a_user_of_some_keys_and_channels_may_use_no_others(tmp_path: Path, binary: Path) -> None:
     with block(1) as ports, Servers(tmp_path, ports, binary=binary) as made:
         at = client(made[0].port)

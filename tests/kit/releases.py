@@ -25,20 +25,23 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "shardw
 SUITES = {("redis", "7.0"): "bookworm", ("redis", "8.0"): "trixie", ("valkey", "8.1"): "trixie"}
 """The Debian suite for each release."""
 RELEASES = (("valkey", "9.1"), ("redis", "7.0"), ("valkey", "8.1"), ("redis", "8.0"))
-"""The releases that this project is tested with."""
+"""The releases that this project is tested with: the newest, the oldest, then the others."""
 
 
-def releases(*names: str) -> pytest.MarkDecorator:
-    """For tests with the fixture `binary`: run once with each of these releases, such as ``valkey-8.1``."""
-    unknown = set(names) - {"-".join(release) for release in RELEASES}
+def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
+    """For tests with the fixture `binary`: run once with each of these releases, such as ``valkey-8.1``.
+
+    Those in `long` run only with ``--long``.
+    """
+    unknown = {*names, *long} - {"-".join(release) for release in RELEASES}
     assert not unknown, unknown
-    return pytest.mark.parametrize(
-        "binary", [pytest.param(tuple(name.split("-")), id=name) for name in names], indirect=True
-    )
+    cases = [pytest.param(tuple(n.split("-")), id=n, marks=[pytest.mark.long] * (n in long)) for n in (*names, *long)]
+    return pytest.mark.parametrize("binary", cases, indirect=True)
 
 
-each_release = releases(*("-".join(release) for release in RELEASES))
-"""Run a test once with each release in `RELEASES`."""
+NAMES = tuple("-".join(release) for release in RELEASES)
+each_release = releases(*NAMES[:2], long=NAMES[2:])
+"""Run a test with the newest and the oldest release, and with ``--long`` with all. Contract tests always use all."""
 
 
 class Missing(Exception):
