@@ -109,3 +109,20 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: the server behind {{ $labels.instance }} can't write its data to disk"
           action: look at its log and its disk
+
+      # These two need the metrics of `shardwright backup schedule --metrics FILE`.
+      - alert: RedisBackupTooOld
+        expr: time() - shardwright_backup_last_success_timestamp_seconds > shardwright_backup_max_age_seconds
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: the newest backup is {{ $value | humanizeDuration }} old"
+          action: read the log of the scheduled backup
+
+      - alert: RedisBackupNotProved
+        expr: >-
+          time() - shardwright_backup_drill_last_success_timestamp_seconds > shardwright_backup_drill_max_age_seconds
+          or shardwright_backup_drill_failed == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the latest drill failed, or the last good one is too old"
+          action: shardwright backup drill

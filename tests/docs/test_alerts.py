@@ -63,6 +63,10 @@ def healthy() -> Series:
     found |= {sample("up", *spare): 1, sample("redis_up", *spare): 1}
     found |= {sample("redis_cluster_slots_ok", *spare): 0, sample("redis_cluster_known_nodes", *spare): 1}
     found[sample("redis_instance_info", *spare, role="master", maxmemory_policy="noeviction")] = 1
+    for job in ("backup", "backup_drill"):
+        found[sample(f"shardwright_{job}_last_success_timestamp_seconds", "control", "cache")] = 500
+        found[sample(f"shardwright_{job}_max_age_seconds", "control", "cache")] = 300
+    found[sample("shardwright_backup_drill_failed", "control", "cache")] = 0
     return found | sentinel(1) | sentinel(2) | sentinel(3)
 
 
@@ -104,6 +108,9 @@ FAULTS: dict[str, tuple[Series, set[str]]] = {
     "another-primary-named": (healthy() | sentinel(4, "10.0.0.2:6379"), {"SentinelsDisagree"}),
     "sentinel-alone": (changed(0, "ckquorum", "sentinel-3"), {"SentinelsCannotFailOver"}),
     "memory-full": (changed(95, "memory_used", PRIMARY), {"RedisMemoryAlmostFull"}),
+    "backup-old": (changed(100, "backup_last_success"), {"RedisBackupTooOld"}),
+    "drill-old": (changed(100, "drill_last_success"), {"RedisBackupNotProved"}),
+    "drill-failed": (changed(1, "drill_failed"), {"RedisBackupNotProved"}),
     "disk-full": (changed(0, "aof_last_write", PRIMARY), {"RedisNotSaving"}),
 }
 

@@ -39,7 +39,7 @@ CHANGES = {
 """Two values for each field, one after the other."""
 ONE_WAY = {"name", "mode", "platform", "engine", "port", "bus_offset", "user", "paths", "tls"}
 """A deploy refuses to change them, or to change them back."""
-UNHEARD = {"exporter", "ssh", "transport", "service_manager", "canary", "mounts", "spread"}
+UNHEARD = {"backup", "exporter", "ssh", "transport", "service_manager", "canary", "mounts", "spread"}
 """Running servers are as they were."""
 ELSEWHERE = {"haproxy", "hosts", "storage", "security", "users", "kubernetes", "sentinel", "persistence.aof"}
 """Have tests of their own: of growing, of passwords, of users, of pods, of Sentinels, and of the append-only file

@@ -13,6 +13,7 @@ from tempfile import TemporaryDirectory
 from shardwright.adapters.clock import RealClock
 from shardwright.app.environment import Environment
 from shardwright.app.local_engine import local_engine
+from shardwright.app.recovery import Measured, recorded_drill
 from shardwright.app.restore import restore
 from shardwright.app.run_and_record import Done, carry_out
 from shardwright.app.session import Options, Progresses, Session
@@ -56,6 +57,20 @@ def drill_backup(
     Raises:
         ShardwrightError: there is no complete backup, or it can't be restored.
     """
+    with recorded_drill(environment.spec, place) as measured:
+        done = _drill(environment, place, options, progress, server, measured)
+        measured.report = done.report
+    return done
+
+
+def _drill(
+    environment: Environment,
+    place: Path,
+    options: Options,
+    progress: Progresses,
+    server: Path | None,
+    measured: Measured,
+) -> Done:
     folder = find_set(place, environment.spec.name)
     backup = read_set(folder)
     with local_engine(server) as program, _throw_away_cluster(program, backup, environment) as made:
@@ -65,7 +80,8 @@ def drill_backup(
             began = time.monotonic()
             session.mode.deploy(context, extra_findings=told, saved_plan=None)
             restore(session, folder, program)
-            took = duration(time.monotonic() - began)
+            measured.seconds, measured.keys = time.monotonic() - began, backup.keys
+            took = duration(measured.seconds)
             text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
             restored = Finding("restored", Severity.INFO, backup.cluster, text)
             return session.mode.verify(context, extra_findings=(*told, restored))

@@ -45,8 +45,8 @@ def write_reports(directory: Path, report: Report | None, run: RunRecord) -> Non
     try:
         directory.mkdir(parents=True, exist_ok=True)
         for suffix, text in texts.items():
-            _write(directory / f"{stem}.{suffix}", text)
-            _write(directory / f"latest.{suffix}", text)
+            write_atomically(directory / f"{stem}.{suffix}", text)
+            write_atomically(directory / f"latest.{suffix}", text)
         _delete_old(directory, _safe(run.cluster))
     except OSError as error:
         raise not_writable(directory, error) from error
@@ -68,7 +68,7 @@ def _safe(name: str) -> str:
     return re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "_"
 
 
-def _write(path: Path, text: str) -> None:
+def write_atomically(path: Path, text: str) -> None:
     """Writes a temporary file, syncs it and renames it.
 
     All users can read the file, because CI systems may collect reports as another user.

@@ -34,7 +34,7 @@ from shardwright.spec.schema import (
 )
 from shardwright.spec.section import Section
 from shardwright.spec.security_schema import PasswordSection, SecuritySection, TlsSection, UserSection
-from shardwright.spec.storage_schema import MountSection, StorageSection
+from shardwright.spec.storage_schema import BackupSection, MountSection, StorageSection
 from shardwright.spec.yaml_lines import Document, Path, path_text
 
 MAX_HOSTS = 2_000
@@ -47,6 +47,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("persistence",): PersistenceSection,
     ("storage", "*"): StorageSection,
     ("mounts", "*"): MountSection,
+    ("backup",): BackupSection,
     ("security",): SecuritySection,
     ("security", "password"): PasswordSection,
     ("security", "previous"): PasswordSection,

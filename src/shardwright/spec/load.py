@@ -155,6 +155,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         persistence=Persistence(kept.aof, str(kept.fsync), tuple(kept.save)),
         mounts=storage.mounts_of(made),
         backups=storage.backups_of(made),
+        backup=storage.schedule_of(made),
         security=Security(
             secrets.get("password"), security.open, secrets.get("previous"), secrets.get("retired"), named
         ),

@@ -14,6 +14,7 @@ from shardwright.engines.acl_roles import Role
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
+from shardwright.spec.backup_schedule import BackupSchedule
 from shardwright.spec.mounts import MountSpec
 from shardwright.spec.sidecars import Sidecar
 from shardwright.spec.tls_model import Tls
@@ -358,6 +359,7 @@ class ClusterSpec:
     sentinel: SentinelSpec | None = None
     exporter: Sidecar | None = None
     haproxy: Sidecar | None = None
+    backup: BackupSchedule | None = None
 
     @property
     def nodes_wanted(self) -> int:

@@ -25,7 +25,7 @@ from shardwright.spec.names import refuse
 from shardwright.spec.section import PathText, Section
 from shardwright.spec.security_schema import SecuritySection, TlsSection, UserSection
 from shardwright.spec.sidecars import EXPORTER, HAPROXY, Listen
-from shardwright.spec.storage_schema import MountSection, StorageSection
+from shardwright.spec.storage_schema import BackupSection, MountSection, StorageSection
 from shardwright.spec.value_limits import Between, word
 
 
@@ -264,6 +264,7 @@ class SpecSection(Section):
     persistence: PersistenceSection = Field(default=PersistenceSection(), description="what survives a restart")
     storage: list[StorageSection] = Field(default=[], description="directories for data and backups")
     mounts: list[MountSection] = Field(default=[], description="file systems to mount")
+    backup: BackupSection | None = Field(default=None, description="scheduled backups")
     security: SecuritySection = Field(default=SecuritySection(), description="password")
     users: dict[str, UserSection] = Field(default={}, description="users of the servers, by name")
     tls: Annotated[TlsSection | None, _OPTIONAL] = Field(

@@ -65,3 +65,10 @@ def option(text: str) -> str:
             "mount-option-malformed", quoted(text), "one option, without comma or blank", "one list item for each"
         )
     return text
+
+
+def time_of_day(text: str) -> str:
+    """``HH:MM``."""
+    if not re.fullmatch(r"([01][0-9]|2[0-3]):[0-5][0-9]", text):
+        raise refuse("time-malformed", quoted(text), 'a time from "00:00" to "23:59"', 'for example "03:00"')
+    return text

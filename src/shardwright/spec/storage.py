@@ -14,12 +14,14 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 from typing import Any
 
+from shardwright.spec.backup_schedule import BackupSchedule, Period
 from shardwright.spec.checks import all_local
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import Paths
 from shardwright.spec.mounts import MountSpec, StorageUse, nfs_options
 from shardwright.spec.schema import PathsSection, PersistenceSection
-from shardwright.spec.storage_schema import StorageSection
+from shardwright.spec.security import local_path
+from shardwright.spec.storage_schema import BackupSection, StorageSection
 from shardwright.spec.yaml_lines import Path, path_text
 
 FIELDS = ("prefix", "config", "data", "run", "log")
@@ -82,6 +84,23 @@ def mounts_of(draft: Draft) -> tuple[MountSpec, ...]:
 def backups_of(draft: Draft) -> tuple[str, ...]:
     """The directories for backups."""
     return tuple(os.path.normpath(item.path) for _, item in _items(draft, "storage") if item.use == StorageUse.BACKUP)
+
+
+def schedule_of(draft: Draft) -> BackupSchedule | None:
+    """The section `backup` as a value; None if there is none."""
+    section = draft.get("backup", BackupSection)
+    if section is None:
+        return None
+    hour, minute = map(int, section.at.split(":"))
+    return BackupSchedule(
+        directory=str(local_path(draft, section.to)),
+        period=Period(section.schedule),
+        drill=Period(section.drill),
+        at=hour * 60 + minute,
+        keep=section.keep,
+        options=tuple(section.options),
+        drill_options=tuple(section.drill_options),
+    )
 
 
 def _items(draft: Draft, name: str) -> Iterator[tuple[int, Any]]:

@@ -1,4 +1,4 @@
-"""The fields under `storage` and `mounts` in `cluster.yml`."""
+"""The fields under `storage`, `mounts` and `backup` in `cluster.yml`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from typing import Annotated
 from pydantic import AfterValidator, Field
 
 from shardwright.spec import names, single_values
+from shardwright.spec.backup_schedule import Period
 from shardwright.spec.mounts import StorageUse
 from shardwright.spec.section import PathText, Section
-from shardwright.spec.value_limits import word
+from shardwright.spec.value_limits import Between, word
 
 
 class NfsVersion(StrEnum):
@@ -43,3 +44,19 @@ class MountSection(Section):
     target: PathText = Field(description="an absolute path")
     fstype: Annotated[str, AfterValidator(names.user_name)] = Field(default="nfs4", description="a type of file system")
     options: Options = Field(default=[], description="mount options")
+
+
+class BackupSection(Section):
+    """Scheduled backups, and the drills that test them."""
+
+    to: PathText = Field(description="a directory of the machine that backs up")
+    schedule: Annotated[str, AfterValidator(word(Period))] = Field(
+        default="daily", description="hourly, daily or weekly"
+    )
+    at: Annotated[str, AfterValidator(single_values.time_of_day)] = Field(default="03:00", description="a time in UTC")
+    keep: Annotated[int, AfterValidator(Between(2, 100_000, "keep-out-of-range", "backups"))] = Field(
+        default=7, description="how many backups stay"
+    )
+    drill: Annotated[str, AfterValidator(word(Period))] = Field(default="weekly", description="hourly, daily or weekly")
+    options: list[str] = Field(default=[], description="more arguments of scheduled backups")
+    drill_options: list[str] = Field(default=[], description="more arguments of scheduled drills")

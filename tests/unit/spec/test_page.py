@@ -27,6 +27,7 @@ TABLES = {
     "ssh": {"": schema.SshSection},
     "storage[]": {"": schema.StorageSection},
     "mounts[]": {"": schema.MountSection},
+    "backup": {"": schema.BackupSection},
     "sentinel": {"": schema.SentinelSection},
     "kubernetes": {"": schema.KubernetesSection, "storage.": schema.VolumeSection},
 }

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from shardwright.frontends.cli.backup_schedule import Scheduled, metrics, schedule
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 
 if TYPE_CHECKING:
@@ -59,15 +60,16 @@ def _session(environment: str, *, restores: bool = False) -> Iterator[Session]:
 
 @click.group(
     cls=_Backup,
-    subcommand_metavar="ENVIRONMENT --to DIR | list | check | drill | delete",
+    subcommand_metavar="ENVIRONMENT --to DIR | list | check | drill | delete | schedule | metrics",
+    commands=[schedule, metrics],
 )
 def backup() -> None:
     """Back up a cluster to this machine; list, check and delete backups."""
 
 
-@backup.command("create")
+@backup.command("create", cls=Scheduled)
 @environment_argument
-@click.option("--to", "directory", type=FOLDER, required=True, help="Directory of the backups; each run adds a folder.")
+@click.option("--to", "directory", type=FOLDER, help="Directory of the backups. Default: backup.to in cluster.yml.")
 @click.option("--dry", is_flag=True, help="Show which servers would be copied; change nothing.")
 @click.option("--keep", metavar="N", type=click.IntRange(min=1), help="Then delete all but the newest N backups.")
 @_server_option
@@ -126,9 +128,11 @@ def check(folder: Path, server: Path | None) -> None:
     click.echo(f"good: {count(len(made.shards), 'shard')}, {count(made.keys, 'key')}, made {made.made}")
 
 
-@backup.command("drill")
+@backup.command("drill", cls=Scheduled)
 @environment_argument
-@click.option("--from", "place", metavar="DIR", type=FOLDER, required=True, help="Directory of backups, or one backup.")
+@click.option(
+    "--from", "place", metavar="DIR", type=FOLDER, help="Directory of backups, or one backup. Default: backup.to."
+)
 @click.option("--json", "as_json", is_flag=True, help="Print the report as JSON.")
 @click.option("--reports", type=click.Path(file_okay=False, path_type=Path), default=Path("reports"), show_default=True)
 @_server_option

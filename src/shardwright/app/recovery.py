@@ -1,0 +1,118 @@
+"""Reads what the directory of scheduled backups says about a recovery, and records drills there.
+
+A drill's result lies beside the backups, not only in the ledger: `verify` often runs with another reports directory.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from pathlib import Path
+
+from shardwright.errors import ApplyError, ObservationError, ShardwrightError
+from shardwright.model.backup import BackupSet
+from shardwright.model.report import Finding, Report, Severity
+from shardwright.report.files import write_atomically
+from shardwright.spec.backup_schedule import BackupSchedule
+from shardwright.spec.model import ClusterSpec
+from shardwright.storage import recovery
+from shardwright.storage.control.backup_directory import list_sets, writing
+from shardwright.storage.recovery import DrillRecord, RecoveryState
+
+SECONDS = 20.0
+"""Limit for reading the directory. On a hard NFS mount, a read waits as long as the file server is away."""
+
+
+def recovery_findings(cluster: str, schedule: BackupSchedule) -> tuple[Finding, ...]:
+    """Return the findings of `verify` about backups and drills. A directory that can't be read is a warning."""
+    try:
+        return recovery.findings(observe(cluster, Path(schedule.directory)), schedule, time.time())
+    except ObservationError as error:
+        hint = "make the first backup; or verify on a machine that has this directory, as the user who backs up"
+        return (Finding(error.code, Severity.WARNING, cluster, f"backups were not checked: {error.message}", hint),)
+
+
+def observe(cluster: str, directory: Path, seconds: float = SECONDS) -> RecoveryState:
+    """Read the newest backup and the last drill of a cluster. Reads manifests, but no snapshots.
+
+    Raises:
+        ObservationError: ``backups-unreadable``, also if there is no answer within `seconds`.
+    """
+    result: Future[RecoveryState] = Future()
+
+    def read() -> None:
+        try:
+            sets = [(_began(s), s.name) for _, s in list_sets(directory) if s is not None and s.cluster == cluster]
+            point, name = max(sets, default=(0, ""))
+            result.set_result(RecoveryState(cluster, name, point, _read_drill(cluster, directory)))
+        except Exception as error:  # raised again by the caller's thread
+            result.set_exception(error)
+
+    threading.Thread(target=read, daemon=True).start()
+    try:
+        return result.result(seconds)
+    except TimeoutError:
+        text, hint = f"{directory} gave no answer within {seconds:.0f} s", f"see its server: findmnt -T {directory}"
+        raise ObservationError("backups-unreadable", text, hint=hint) from None
+
+
+def _began(backup: BackupSet) -> float:
+    """The start of the run, from the backup's name. `made` is its end: the first shard's snapshot is older."""
+    named = re.search(r"\d{8}T\d{6}Z", backup.name)
+    return datetime.fromisoformat(named[0] if named else backup.made).timestamp()
+
+
+def _read_drill(cluster: str, directory: Path) -> DrillRecord:
+    path = directory / f"{cluster}.drill.json"
+    try:
+        found = json.loads(path.read_text("utf-8"))
+        return DrillRecord(float(found["ended"]), float(found["seconds"]), int(found["keys"]), str(found["failure"]))
+    except FileNotFoundError:
+        return DrillRecord()
+    except (OSError, ValueError, TypeError, KeyError) as error:
+        return DrillRecord(failure=f"its record {path} can't be read ({error})")
+
+
+@dataclass
+class Measured:
+    """What a running drill has found: the seconds and keys of its restore, and the report of its verification."""
+
+    seconds: float = 0
+    keys: int = 0
+    report: Report | None = None
+
+
+@contextmanager
+def recorded_drill(spec: ClusterSpec, place: Path) -> Iterator[Measured]:
+    """Record how the drill in this context ends, if `place` is the directory of the scheduled backups.
+
+    Raises:
+        ApplyError: ``backup-not-written``.
+    """
+    measured = Measured()
+    if spec.backup is None or place.resolve() != Path(spec.backup.directory).resolve():
+        yield measured
+        return
+    last = _read_drill(spec.name, place)
+    try:
+        yield measured
+    except ShardwrightError as error:
+        with suppress(ApplyError):  # the drill's own error matters more
+            _write_drill(spec.name, place, replace(last, failure=f"{error.message} [{error.code}]"))
+        raise
+    assert measured.report is not None
+    faults = [finding.message for finding in measured.report.findings if finding.severity is Severity.ERROR]
+    good = DrillRecord(int(time.time()), round(measured.seconds, 3), measured.keys)
+    _write_drill(spec.name, place, replace(last, failure=faults[0]) if faults else good)
+
+
+def _write_drill(cluster: str, directory: Path, drill: DrillRecord) -> None:
+    with writing(directory):
+        write_atomically(directory / f"{cluster}.drill.json", json.dumps(asdict(drill)) + "\n")

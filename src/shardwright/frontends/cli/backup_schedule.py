@@ -1,0 +1,66 @@
+"""`shardwright backup schedule | metrics`: files for the backups that `cluster.yml` schedules."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
+
+FILE = click.Path(dir_okay=False, path_type=Path)
+
+
+class Scheduled(click.Command):
+    """`backup create` or `backup drill`. Without a directory, it takes its arguments from the section `backup`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Remembers the command line."""
+        ctx.meta[__name__] = tuple(args)
+        return super().parse_args(ctx, args)
+
+    @exits_with_code
+    def invoke(self, ctx: click.Context) -> object:
+        """Puts the arguments of cluster.yml first, so that those of the command line override them."""
+        given = ctx.meta[__name__]
+        if not {"--to", "--from"} & {word.partition("=")[0] for word in given}:
+            from shardwright.app.backup_schedule import scheduled_arguments
+
+            declared = scheduled_arguments(find_file(ctx.params["environment"]), drill=self.name == "drill")
+            ctx.params = self.make_context(ctx.info_name, [*declared, *given], ctx.parent).params
+        return super().invoke(ctx)
+
+
+@click.command()
+@environment_argument
+@click.option("--out", type=click.Path(file_okay=False, path_type=Path), required=True, help="Where to write them.")
+@click.option(
+    "--image", metavar="IMAGE", help="Write CronJobs for this image, which has your project and this program."
+)
+@click.option("--metrics", "metrics_file", type=FILE, help="Let the timers write metrics to this file.")
+@exits_with_code
+def schedule(environment: str, out: Path, image: str | None, metrics_file: Path | None) -> None:
+    """Write systemd timers or CronJobs for the backups and drills in cluster.yml. Install nothing."""
+    from shardwright.app.backup_schedule import cron_job_files, timer_files, write_files
+
+    if image and metrics_file:
+        raise click.UsageError("--metrics is for timers: leave it out with --image")
+    loaded = read_environment(find_file(environment), passwords=False)
+    files = cron_job_files(loaded, image) if image else timer_files(loaded, metrics_file)
+    write_files(out, files)
+    click.echo("\n".join(str(out / name) for name in files))
+
+
+@click.command()
+@environment_argument
+@click.option("--out", type=FILE, help="Replace this file, for the textfile collector of node_exporter.")
+@exits_with_code
+def metrics(environment: str, out: Path | None) -> None:
+    """Print the times of the newest backup and of the last good drill, for Prometheus."""
+    from shardwright.app.backup_schedule import metrics_text, write_files
+
+    text = metrics_text(read_environment(find_file(environment), passwords=False))
+    if out is None:
+        click.echo(text, nl=False)
+    else:
+        write_files(out.parent, {out.name: text})
