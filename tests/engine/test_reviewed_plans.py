@@ -14,8 +14,8 @@ from tests.kit.clusters import Lab, assert_kept, client, eventually, fail_over, 
 from tests.kit.refusals import keep_slots
 
 from shardwright.frontends.cli import main
+from shardwright.model.saved_plan import digest
 from shardwright.model.slots import slot_of
-from shardwright.modes.cluster.plan.fingerprint import digest
 from shardwright.report.plan_text import SCHEMA
 
 pytestmark = pytest.mark.engine

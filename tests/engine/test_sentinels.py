@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import redis
 from tests.kit.environments import logs_in
-from tests.kit.ports import block
 from tests.kit.releases import each_release, release_or_skip, releases
-from tests.kit.sentinels import NEXT, OPTIONS, PASSWORD, Machine, wait_for
+from tests.kit.sentinels import NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in, wait_for
 from tests.kit.writer import Told, writing
 
 pytestmark = pytest.mark.engine
@@ -18,9 +17,7 @@ pytestmark = pytest.mark.engine
 
 @pytest.fixture
 def machine(tmp_path: Path, binary: Path) -> Iterator[Machine]:
-    with block(5) as ports, ExitStack() as ending:
-        made = Machine(tmp_path, binary, ports[:3])
-        ending.callback(lambda: [made.kill(port) for port in [*made.running]])
+    with machine_in(tmp_path, binary) as made:
         yield made
 
 
@@ -135,3 +132,58 @@ def test_a_new_password_is_used_by_all_before_the_old_one_is_refused(machine: Ma
     old = machine.primary()
     machine.kill(old)
     wait_for(lambda: machine.primary() not in (0, old))
+
+
+USERS = """
+users:
+  default: {role: none}
+  admin: {role: operator, password: {env: admin}}
+  copy: {role: replication, password: {env: copy}}
+  watch: {role: sentinel, password: {env: watch}}
+  shop: {role: app, password: {env: shop}, keys: ["shop:*"]}
+"""
+
+
+def give_users(machine: Machine) -> None:
+    """Take a running deployment from no password to one, and then to users."""
+    closed, machine.security = machine.security, "{}"
+    machine.start()
+    machine.deploy()
+    machine.security = closed
+    assert machine.deploy()["passwords-alike"] == "ok"
+    assert not any(logs_in("127.0.0.1", port, None) for port in machine.running)
+    machine.more += USERS
+    machine.user, machine.password = "admin", WORDS["admin"]
+    assert machine.planned() == machine.deploy()["steps"] != ""
+    assert not any(logs_in("127.0.0.1", port, PASSWORD) for port in machine.running)
+
+
+@releases("redis-7.0")
+def test_an_open_deployment_gets_a_password_and_then_users(machine: Machine) -> None:
+    give_users(machine)
+    shop = {"username": "shop", "password": WORDS["shop"]}
+    client = redis.Sentinel([("127.0.0.1", port) for port in machine.sentinel_ports], sentinel_kwargs=shop, **shop)
+    assert client.master_for("cache").set("shop:1", "sold")
+    for command in ("SENTINEL FAILOVER cache", "SENTINEL CONFIG GET *", "PUBLISH __sentinel__:hello x", "ACL LIST"):
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client.sentinels[0].execute_command(*command.split())
+    assert machine.deploy()["changed"] == "False"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@each_release
+def test_restarted_sentinels_fail_over_with_their_own_user(machine: Machine) -> None:
+    give_users(machine)
+    for port in machine.sentinel_ports:
+        machine.kill(port)
+    machine.start()
+    target = machine.ports[2]
+    machine.deploy(primary=f"here:{target}")
+    for port in machine.running:
+        assert {one["user"] for one in machine.at(port).client_list() if one["name"].startswith("sentinel-")} == {
+            "watch"
+        }
+        assert [one for one in machine.at(port).acl_log() if one["username"] == "watch"] == []
+    machine.kill(target)
+    wait_for(lambda: machine.primary() not in (0, target))

@@ -348,11 +348,30 @@ def test_the_primary_is_moved_as_asked(deployed: Deployment) -> None:
     assert (unknown.code, "[primary-unknown]" in unknown.err) == (4, True), unknown
 
 
-@pytest.mark.parametrize("words", [("drift", "."), ("plan", ".", "--out", "plan.json")], ids=lambda words: words[0])
-def test_what_is_not_there_yet_is_refused_by_name(deployed: Deployment, words: tuple[str, ...]) -> None:
-    refused = deployed.shardwright(*words)
-    assert refused.code == 4
-    assert "[sentinels-not-yet]" in refused.err
+def test_drift_is_found_and_a_saved_plan_undoes_it_unless_it_is_stale(deployed: Deployment) -> None:
+    clean = deployed.run("drift")
+    assert clean.code == 0, clean
+    server, sentinel = deployed.at(deployed.ports[0]), deployed.at(deployed.ports[1] + 20_000)
+    file = deployed.base / f"config/{deployed.name}/{deployed.ports[2] + 20_000}.conf"
+    text = file.read_text()
+    file.write_text(f"{text}loglevel debug\n")
+    server.config_set("min-replicas-max-lag", 9)
+    sentinel.sentinel_set("cache", "quorum", 3)
+    found = deployed.run("drift")
+    file.write_text(text)
+    report = json.loads((deployed.directory / "reports/latest.json").read_text())
+    errors = sorted(finding["code"] for finding in report["findings"] if finding["severity"] == "error")
+    assert (found.code, errors) == (1, ["drift-file", "drift-setting", "sentinel-option"]), found
+
+    deployed.shardwright("plan", ".", "--out", "plan.json")
+    sentinel.sentinel_set("cache", "parallel-syncs", 2)
+    stale = deployed.shardwright("apply", ".", "--plan", "plan.json")
+    assert (stale.code, "other settings: parallel-syncs" in stale.err) == (4, True), stale
+    assert sentinel.sentinel_master("cache")["quorum"] == 3
+    sentinel.sentinel_set("cache", "parallel-syncs", 1)
+    applied = deployed.shardwright("apply", ".", "--plan", "plan.json")
+    assert is_proved(applied), applied
+    assert sentinel.sentinel_master("cache")["quorum"] == 2
 
 
 def test_a_stopped_deployment_takes_tls_and_then_a_new_certificate(deployed: Deployment) -> None:

@@ -4,40 +4,52 @@ from __future__ import annotations
 
 import subprocess
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from redis import Redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import MasterNotFoundError, Sentinel
+from tests.kit.ports import block
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.app.environment import Environment
+from shardwright.model.login import Login
 from shardwright.model.process import SERVER, Home, Process, beside
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.replication.control.password_rotation import Rotation
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.mode import SentinelMode
-from shardwright.server import config_text
+from shardwright.ports import Transport
+from shardwright.rendering import render
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.load import loads
 
 PASSWORD = "correct horse 'battery' staple"
 NEXT = 'another "one" of four words'
+WORDS = {name: f"the password of {name}" for name in ("admin", "copy", "watch", "shop")}
+"""More passwords, by the names of their variables."""
 SPEC = """\
 name: ha
 mode: sentinel
 engine: {{product: {product}}}
 spread: none
-hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
+hosts: [{{name: here, address: {address}, connect: "@local", ports: {ports}}}{hosts}]
 security: {security}
 {more}
 """
 OPTIONS = "sentinel: {primary_name: cache, down_after: 2, failover_timeout: 5}"
+
+
+@cache
+def _environment(directory: Path, text: str) -> Environment:
+    spec, _ = loads(text, env={"PASSWORD": PASSWORD, "NEXT": NEXT, **WORDS})
+    return Environment(directory / "cluster.yml", spec)
 
 
 @dataclass
@@ -54,22 +66,31 @@ class Machine:
 
     Processes may rewrite their files.
 
-    You can change `binary`, `ports`, `security`, and `more` (further lines of `cluster.yml`). The next start uses the
-    new values. The test itself logs in with `password`.
+    You can change `binary`, `address`, `ports`, `security`, `hosts` (further ones, each after a comma) and `more`
+    (further lines of `cluster.yml`). The next start uses the new values. The test itself logs in with `user` and
+    `password`. `wrap` gets each transport of a run.
     """
 
     def __init__(self, directory: Path, binary: Path, ports: Collection[int], more: str = OPTIONS) -> None:
         self.directory, self.binary, self.ports, self.more = directory, binary, [*ports], more
         self.security, self.password = "{password: {env: PASSWORD}}", PASSWORD
+        self.address, self.hosts, self.user = "127.0.0.1", "", "default"
+        self.wrap: Callable[[Transport], Transport] = lambda transport: transport
         self.running: dict[int, Running] = {}
 
     @property
     def environment(self) -> Environment:
         """The environment with the current `cluster.yml`."""
         product = self.binary.name.partition("-")[0]
-        text = SPEC.format(product=product, ports=self.ports, security=self.security, more=self.more)
-        spec, _ = loads(text, env={"PASSWORD": PASSWORD, "NEXT": NEXT})
-        return Environment(self.directory / "cluster.yml", spec)
+        text = SPEC.format(
+            product=product,
+            address=self.address,
+            hosts=self.hosts,
+            ports=self.ports,
+            security=self.security,
+            more=self.more,
+        )
+        return _environment(self.directory, text)
 
     def start(self) -> None:
         """Start all processes that do not run."""
@@ -108,41 +129,52 @@ class Machine:
         log = self.directory / str(self._port(node)) / "log"
         return log.read_text(errors="replace").strip().rpartition("\n")[2]
 
+    @contextmanager
+    def context(self, allowed: Collection[str] = ()) -> Iterator[RunContext]:
+        """The context of one run."""
+        environment = self.environment
+        security = environment.spec.security
+
+        def connect(login: Login | None) -> Transport:
+            return self.wrap(RespTransport(environment.addresses, login))
+
+        with closing(connect(security.login)) as main:
+            rotation = Rotation(security, main, connect)
+            yield RunContext(main, RealClock(), security=security, supervisor=self, allowed=allowed, rotation=rotation)
+
+    def planned(self) -> str:
+        """The steps that a deploy would do, one on each line."""
+        with self.context() as context:
+            return "\n".join(map(str, self.environment.mode.preview_plan(context).made.steps))
+
     def deploy(self, primary: str = "", allowed: Collection[str] = ()) -> Mapping[str, str]:
         """Deploy.
 
         Returns the severity of each finding by its code, and under "changed" and "steps" what the run did.
         """
-        environment = self.environment
-        mode, security = environment.mode, environment.spec.security
-        assert isinstance(mode, SentinelMode)
+        mode = self.environment.mode
         mode = mode.with_primary(primary) if primary else mode
-        transport = RespTransport(environment.addresses, security.login)
-        rotation = Rotation(security, transport, lambda login: RespTransport(environment.addresses, login))
-        context = RunContext(
-            transport, RealClock(), security=security, supervisor=self, allowed=allowed, rotation=rotation
-        )
-        try:
+        with self.context(allowed) as context:
             proof = mode.deploy(context, extra_findings=(), saved_plan=None)
-        finally:
-            transport.close()
         assert proof.report.healthy, proof.report.findings
         codes = {finding.code: str(finding.severity) for finding in proof.report.findings}
         return codes | {"changed": str(proof.changed), "steps": "\n".join(proof.steps)}
 
     def at(self, port: int) -> Redis:
         """A plain redis-py client for one server or Sentinel."""
-        return Redis("127.0.0.1", port, password=self.password, socket_timeout=5, decode_responses=True)
+        return Redis(
+            self.address, port, username=self.user, password=self.password, socket_timeout=5, decode_responses=True
+        )
 
     @property
     def sentinel_ports(self) -> list[int]:
         """The ports of the Sentinels."""
-        return [port for port in self.running if port not in self.ports]
+        return [port for port in self.running if port - 20_000 in self.ports]
 
     def primary(self) -> int:
         """The port of the server that the Sentinels name as the primary; 0 while they consider it down."""
-        given = {"password": self.password, "socket_timeout": 2, "retry": Retry(NoBackoff(), 0)}
-        client = Sentinel([("127.0.0.1", port) for port in self.sentinel_ports], sentinel_kwargs=given, **given)
+        given = {"username": self.user, "password": self.password, "socket_timeout": 2, "retry": Retry(NoBackoff(), 0)}
+        client = Sentinel([(self.address, port) for port in self.sentinel_ports], sentinel_kwargs=given, **given)
         try:
             return int(client.discover_master("cache")[1])
         except MasterNotFoundError:
@@ -161,25 +193,39 @@ class Machine:
     def _text(self, seat: Seat, process: Process) -> str:
         port = self._port(seat)
         home = f"{self.directory}/{port}"
-        where = Home(seat.name, "127.0.0.1", {"client": port}, home, f"{home}/pid", f"{home}/log", notify=False)
+        where = Home(
+            seat.name,
+            self.environment.addresses.endpoint(seat).host,
+            {"client": port},
+            home,
+            f"{home}/pid",
+            f"{home}/log",
+            notify=False,
+        )
         return process.files[0].render(where)
 
     def _start(self, seat: Seat, process: Process) -> None:
-        """Start a process. Keeps the lines that it wrote to its file itself, as a host does.
-
-        Passwords are not kept, because Sentinels write them without quotes.
-        """
+        """Start a process. The script of hosts keeps the lines that the process wrote to its file itself."""
         port, text = self._port(seat), self._text(seat, process)
         file = self.directory / str(port) / "started.conf"
         file.parent.mkdir(exist_ok=True)
-        before = file.read_text(encoding="utf-8").splitlines() if file.exists() else []
-        kept = [line for line in before if line.partition(" ")[0] in process.keeps and "-pass " not in line]
-        if any(line.startswith("sentinel monitor ") for line in kept):
-            kept.append(config_text.directive("sentinel auth-pass cache", self.password))
-        own = [line for line in kept if not line.startswith("sentinel auth-pass")]
-        file.write_text("\n".join([*own, text, *kept[len(own) :], ""]), encoding="utf-8")
+        file.with_name("deployed.conf").write_text(text, encoding="utf-8")
+        script = f'data=. conf=deployed.conf\n{render("sh/copy_configuration.sh.j2", {})}\ncopy_configuration "$*"'
+        subprocess.run(["sh", "-c", script, "sh", *process.keeps], cwd=file.parent, check=True)
         command = [str(self.binary), str(file), *process.arguments]
         self.running[port] = Running(subprocess.Popen(command, stdout=subprocess.DEVNULL), self.binary, text)
+
+
+@contextmanager
+def machine_in(directory: Path, binary: Path) -> Iterator[Machine]:
+    """A machine for three servers, with free ports for two more. Kills its processes at the end."""
+    with block(5) as ports:
+        made = Machine(directory, binary, ports[:3])
+        try:
+            yield made
+        finally:
+            for port in [*made.running]:
+                made.kill(port)
 
 
 def wait_for(done: Callable[[], object], limit: float = 45) -> None:

@@ -15,13 +15,12 @@ from pathlib import Path
 from typing import Any
 
 from shardwright.adapters import run_metadata
-from shardwright.errors import ApplyError, PlanError, Problem, SpecError
-from shardwright.model.option_words import ENVIRONMENT
+from shardwright.errors import ApplyError, Problem, SpecError
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price
-from shardwright.model.saved_plan import SavedPlan
-from shardwright.modes.cluster.plan.fingerprint import Basis, digest
-from shardwright.modes.cluster.plan.stale_plan import refuse_foreign_plan
+from shardwright.model.saved_plan import SavedPlan, digest
+from shardwright.modes.cluster.plan.fingerprint import Basis
+from shardwright.modes.replication.stale_plan import refuse_foreign_plan
 from shardwright.report.plan_text import SCHEMA, plan_json
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.regular_files import read_regular
@@ -42,12 +41,8 @@ def write_plan(path: Path, spec_path: Path, cluster: str, made: Plan, price: Pri
         basis: what the plan was made from.
 
     Raises:
-        PlanError: ``sentinels-not-yet``: plans can't be saved in sentinel mode.
         ApplyError: ``plan-not-writable``.
     """
-    if not basis:
-        hint = f"shardwright deploy {ENVIRONMENT}  carries it out"
-        raise PlanError("sentinels-not-yet", "with Sentinels, this version can't save a plan yet", hint=hint)
     document: dict[str, Any] = {
         "kind": KIND,
         "cluster": cluster,

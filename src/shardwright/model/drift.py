@@ -1,4 +1,4 @@
-"""`Drift`: one difference between `cluster.yml` and what runs. `modes.cluster.drift` finds them.
+"""`Drift`: one difference between `cluster.yml` and what runs. Each mode finds its own.
 
 Each drift says how it is fixed, because that decides when: `LIVE` at any time, `RESTART` in a quiet hour, and so on.
 """

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -35,3 +37,8 @@ class SavedPlan:
         """The names of the nodes that the plan restarts."""
         begun = (step.removeprefix("restart ") for step in self.steps if step.startswith("restart "))
         return frozenset(node.partition(": ")[0] for node in begun)
+
+
+def digest(value: object) -> str:
+    """The sha256 of JSON values, in hexadecimal. The order of names does not matter."""
+    return hashlib.sha256(json.dumps(value, sort_keys=True, separators=(",", ":")).encode()).hexdigest()

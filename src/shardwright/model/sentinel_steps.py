@@ -30,7 +30,7 @@ class ForgetLost:
 
 @dataclass(frozen=True, slots=True)
 class TellPassword:
-    """Give the Sentinel `node` `security.password` for its logins to servers and other Sentinels."""
+    """Give the Sentinel `node` its login for servers and other Sentinels."""
 
     node: Seat
 

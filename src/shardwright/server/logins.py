@@ -9,6 +9,7 @@ It uses `ACL LIST` instead of `ACL GETUSER`, because the format of its lines has
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from shardwright.engines import quote
 from shardwright.errors import ObservationError
@@ -59,25 +60,37 @@ def standing(replies: Sequence[Reply], security: Security) -> AuthState:
     Raises:
         ObservationError: ``passwords-not-told``: the server does not answer, or has no default user.
     """
-    refused = next((r for r in replies if isinstance(r, ReplyError)), None)
-    if refused is not None or len(replies) != len(ASKED):
-        raise _not_told(refused.message.partition(" ")[0] if refused is not None else "no answer")
-    found = _users(replies[0])
-    default = found[DEFAULT]
-    ours = {hash_of(secret): given for given, secret in passwords(security).items()}
-    takes = {ours[h] for h in default.hashes if h in ours} | ({Credential.NOTHING} if default.open else set())
+    found = accepted(listed_users(replies if len(replies) == len(ASKED) else ()), security)
     written, auth, user = (_value(reply) for reply in replies[1:4])
     login = security.replication
-    return AuthState(
-        frozenset(takes),
-        len(default.hashes - ours.keys()),
+    return replace(
+        found,
         replicates=auth == (login.password.reveal() if login else ""),
         user=user,
         kept=written == (security.password.reveal() if security.password else ""),
+        replica=_is_replica(replies[4]),
+    )
+
+
+def listed_users(replies: Sequence[Reply]) -> dict[str, User]:
+    """Return the users by name, from replies that begin with the one to ACL LIST. Raises the error of `standing`."""
+    refused = next((r for r in replies if isinstance(r, ReplyError)), None)
+    if refused is not None or not replies:
+        raise _not_told(refused.message.partition(" ")[0] if refused is not None else "no answer")
+    return _users(replies[0])
+
+
+def accepted(found: users.Users, security: Security) -> AuthState:
+    """Return which logins a server or Sentinel with these users accepts, compared with `cluster.yml`."""
+    default = found[DEFAULT]
+    ours = {hash_of(secret): given for given, secret in passwords(security).items()}
+    takes = {ours[h] for h in default.hashes if h in ours} | ({Credential.NOTHING} if default.open else set())
+    return AuthState(
+        frozenset(takes),
+        len(default.hashes - ours.keys()),
         to_set=users.to_set(found, security),
         to_limit=users.to_limit(found, security),
         unnamed_of=users.unnamed_passwords(found, security),
-        replica=_is_replica(replies[4]),
     )
 
 

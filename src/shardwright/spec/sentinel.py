@@ -5,7 +5,6 @@ Rejects fields that have no meaning with Sentinels, and features that this versi
 
 from __future__ import annotations
 
-from shardwright.engines import Role
 from shardwright.spec.checks import all_local, ports_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import SentinelSpec, ServiceManager
@@ -53,7 +52,6 @@ def check(draft: Draft) -> None:
     for name, hint in NOT_YET.items():
         if draft.given(name):
             _not_yet(draft, (name,), name, f"no {name}", hint)
-    _users(draft)
     _place(draft)
     _settings(draft)
     section = draft.get("sentinel", SentinelSection)
@@ -82,16 +80,6 @@ def _majority(section: SentinelSection) -> int:
 
 def _not_yet(draft: Draft, path: tuple[str | int, ...], found: str, wanted: str, hint: str) -> None:
     draft.refuse("not-yet", path, found, f"{wanted}; with Sentinels, this version cannot do more yet", hint, key=True)
-
-
-def _users(draft: Draft) -> None:
-    """Rejects users that are not for exporters."""
-    for name, user in (draft.sections.get("users") or {}).items():
-        if user.role is not Role.EXPORTER:
-            hint = "all others log in with security.password"
-            _not_yet(
-                draft, ("users", name), f"a user with role {user.role}", f"only users with role {Role.EXPORTER}", hint
-            )
 
 
 def _place(draft: Draft) -> None:

@@ -18,9 +18,9 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import copies, endpoints, functions, membership, ownership
 from shardwright.modes.replication.running_servers import running
+from shardwright.modes.replication.server_drift import as_drift
 
 _FIXES = {
-    "node-silent": (Fix.PERSON, "an answer"),
     "node-unknown": (Fix.LIVE, "every node to know all others"),
     "duplicate-node-id": (Fix.PERSON, "an identity for each node"),
     "dead-member": (Fix.PERSON, "only the members of cluster.yml"),
@@ -33,24 +33,16 @@ _FIXES = {
     "slot-open": (Fix.LIVE, "no slot marked as moving"),
     "shard-without-primary": (Fix.PERSON, "a primary that owns its slots"),
     "replica-misplaced": (Fix.LIVE, "the shard's number of replicas"),
-    "replica-link-down": (Fix.PERSON, "a link to its primary"),
     "endpoint-unknown": (Fix.LIVE, "an address that clients can connect to"),
-    "replication-login": (Fix.LIVE, "a login that the shard's other members accept"),
-    "users-differ": (Fix.PERSON, "the same users on every node"),
-    "user-open": (Fix.PERSON, "only administrators of cluster.yml"),
-    "user-unnamed": (Fix.PERSON, "only administrators of cluster.yml"),
     "functions-differ": (Fix.PERSON, "the same functions on every primary"),
-    "product-differs": (Fix.PERSON, "the engine of cluster.yml"),
-    "version-differs": (Fix.DEPLOY, "the version of cluster.yml"),
 }
-_ENGINE = ("product-differs", "version-differs")
 
 
 def cluster_differences(
     topology: Topology, state: ClusterState, extra_findings: Iterable[Finding] = ()
 ) -> Iterator[Drift]:
     """One row for each finding that is drift. `extra_findings` are findings of other checks."""
-    for finding in (
+    findings = (
         *membership(topology, state),
         *ownership(topology, state),
         *copies(topology, state),
@@ -58,12 +50,8 @@ def cluster_differences(
         *endpoints(state),
         *functions(state),
         *extra_findings,
-    ):
-        if finding.code in _FIXES:
-            fix, wanted = _FIXES[finding.code]
-            truth = Truth.ENGINE if finding.code in _ENGINE else Truth.CLUSTER
-            what = finding.code.replace("-", " ")
-            yield Drift(finding.code, truth, finding.subject, what, wanted, finding.message, fix, finding.hint)
+    )
+    yield from as_drift(findings, _FIXES)
     yield from _uneven(topology, state)
 
 

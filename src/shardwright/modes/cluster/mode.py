@@ -27,12 +27,12 @@ from shardwright.modes.cluster.control.run import (
     verify_only,
 )
 from shardwright.modes.cluster.placement import place
-from shardwright.modes.cluster.plan.stale_plan import refuse_stale_plan
 from shardwright.modes.cluster.planned_placement import planned_placement
 from shardwright.modes.cluster.processes import processes
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.mode import DrillOrder
+from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec

@@ -10,7 +10,7 @@ from shardwright.model.secret import Secret
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
 from shardwright.model.sentinel_steps import ForgetLost, Monitor, TellPassword
 from shardwright.model.wire import Command
-from shardwright.modes.sentinel.sentinel_users import sentinel_security
+from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
@@ -20,8 +20,10 @@ from shardwright.server.logins import admit_commands
 from shardwright.spec.model import Security
 
 RELEASE_WRITES: Command = ("CLIENT", "UNPAUSE")
-PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-pass"))
-"""Read-only: the users of a Sentinel, with the hashes of their passwords, and the password that it uses for other
+SAVE_USERS: Command = ("SENTINEL", "FLUSHCONFIG")
+"""An adopted Sentinel has no other file than the one that it writes itself."""
+PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-*"))
+"""Read-only: the users of a Sentinel, with the hashes of their passwords, and the login that it uses for other
 Sentinels."""
 
 
@@ -47,7 +49,7 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
             at = addresses.endpoint(primary)
             watch: Command = ("SENTINEL", "MONITOR", name, at.host, at.port, topology.quorum)
             # A Sentinel that stops watching a primary also forgets its password. So each new watch sets it.
-            words = ("auth-pass", login.password) if login is not None else ()
+            words = ("auth-user", login.user, "auth-pass", login.password) if login is not None else ()
             options = (word for option in topology.options for word in option)
             return watch, ("SENTINEL", "SET", name, *words, *options)
         case Configure(node=node, setting=option, value=value):
@@ -95,18 +97,21 @@ def password_commands(step: Step, name: str, security: Security) -> tuple[Comman
 
     `sentinel-pass`, the password for other Sentinels, is set last. If it is the new one, the whole step was done.
     """
-    password = security.password
-    assert password is not None
+    login = sentinel_login(security)
+    assert login is not None
     match step:
-        case AdmitPassword():
+        case AdmitPassword() | RetirePassword(closing=True):
             return admit_commands(security)
         case SetUsers(users=names):
             return users.set_commands(sentinel_security(security), names)
         case LimitUsers(users=names):
             return users.limit_commands(sentinel_security(security), names)
         case TellPassword():
-            known = ("SENTINEL", "SET", name, "auth-pass", password)
-            return known, ("SENTINEL", "CONFIG", "SET", "sentinel-pass", password)
+            return (
+                ("SENTINEL", "SET", name, "auth-user", login.user, "auth-pass", login.password),
+                ("SENTINEL", "CONFIG", "SET", "sentinel-user", login.user),
+                ("SENTINEL", "CONFIG", "SET", "sentinel-pass", login.password),
+            )
         case RetirePassword():
             assert security.retired is not None
             return (acl_set_user(DEFAULT, Secret(f"!{hash_of(security.retired)}")),)

@@ -1,7 +1,4 @@
-"""`SentinelMode`: the `modes.mode.Mode` for one primary with its replicas and Sentinels.
-
-It rejects operations that this version does not support yet, before it changes anything.
-"""
+"""`SentinelMode`: the `modes.mode.Mode` for one primary with its replicas and Sentinels."""
 
 from __future__ import annotations
 
@@ -16,6 +13,7 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
+from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import run
 from shardwright.modes.sentinel.control.observe import observe
@@ -84,13 +82,14 @@ class SentinelMode:
         """See `Mode.preview_plan`."""
         return run.preview_plan(self._reached(context), context)
 
-    def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:  # noqa: ARG002 - as the seam has it
-        """See `Mode.fit`."""
-        raise _not_yet("carry out a saved plan", f"shardwright deploy {ENVIRONMENT}")
+    def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
+        """See `Mode.check_saved_plan`."""
+        seen = self.preview_plan(replace(context, supervisor=None))
+        refuse_stale_plan(saved, seen.basis, seen.made)
 
-    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:
+    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:  # noqa: ARG002 - it asks all
         """See `Mode.refuse_harmful_settings`."""
-        run.refuse_harmful_settings(self._reached(context), context, running)
+        run.refuse_harmful_settings(self._reached(context), context)
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None
@@ -98,7 +97,9 @@ class SentinelMode:
         """See `Mode.deploy`."""
         if saved_plan is not None:
             self.check_saved_plan(context, saved_plan)
-        return run.deploy(self._reached(context), context, canary=self.spec.canary, extra_findings=extra_findings)
+        return run.deploy(
+            self._reached(context), context, saved_plan, canary=self.spec.canary, extra_findings=extra_findings
+        )
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""
@@ -108,14 +109,12 @@ class SentinelMode:
         """See `Mode.verify`."""
         return run.verify_only(self.topology, context, canary=self.spec.canary, extra_findings=extra_findings)
 
-    def drift(self, context: RunContext, *, hosts: HostDrift | None) -> run.RunResult:  # noqa: ARG002 - as the seam has it
+    def drift(self, context: RunContext, *, hosts: HostDrift | None) -> run.RunResult:
         """See `Mode.drift`."""
-        raise _not_yet("look for drift", f"shardwright plan {ENVIRONMENT}  shows what a deploy would change")
+        from shardwright.modes.sentinel.control.find_drift import find_drift  # no other run needs it
+
+        return run.RunResult(find_drift(self.topology, context, hosts))
 
     def drill(self, context: RunContext, order: DrillOrder, *, extra_findings: Iterable[Finding]) -> run.RunResult:
         """See `Mode.drill`."""
         return run.drill(self.topology, context, order, canary=self.spec.canary, extra_findings=extra_findings)
-
-
-def _not_yet(what: str, hint: str) -> PlanError:
-    return PlanError("sentinels-not-yet", f"with Sentinels, this version can't {what} yet", hint=hint)

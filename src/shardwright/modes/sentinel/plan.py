@@ -12,19 +12,18 @@ and it has keys, the plan is rejected instead.
 
 from __future__ import annotations
 
-import hashlib
-import json
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, Until, steps_of
+from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor
 from shardwright.model.wording import count
 from shardwright.modes.replication.setting_hazards import setting_hazards
 from shardwright.modes.replication.setting_trials import setting_phases, setting_steps, untried_settings
+from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
 from shardwright.modes.sentinel.rolling_restart import rolling_restart
 from shardwright.modes.sentinel.state import State, unsettled
@@ -60,23 +59,6 @@ def plan(topology: Topology, state: State) -> Plan:
     )
     hazards = (*hazards, *setting_hazards(topology, state.servers, lambda _: topology.name))
     return Plan(tuple(phase for phase in phases if phase.steps), hazards, digest(basis(topology, state)))
-
-
-def basis(topology: Topology, state: State) -> dict[str, Any]:
-    """The facts that a plan is made from, as JSON values."""
-    return {
-        "nodes": {
-            str(seat): state.called(view.primary) if view.primary else "" for seat, view in state.servers.items()
-        },
-        "watches": {str(seat): state.called(watch.primary) for seat, watch in state.watches.items()},
-        "sentinels": [str(seat) for seat in topology.sentinels],
-        "options": [list(option) for option in topology.options],
-    }
-
-
-def digest(values: dict[str, Any]) -> str:
-    """The SHA-256 hash of JSON values, in hexadecimal."""
-    return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()
 
 
 def refuse_silent(topology: Topology, state: State) -> None:

@@ -19,7 +19,7 @@ from shardwright.modes.replication.server_configuration import (
     tls_values,
 )
 from shardwright.modes.sentinel.proxies import proxies
-from shardwright.modes.sentinel.sentinel_users import sentinel_security
+from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import SENTINEL, Topology
 from shardwright.rendering import render
 from shardwright.server import config_text, users
@@ -57,7 +57,8 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
 
     It does not name the primary: a command sets that once the Sentinel runs.
     """
-    password = spec.security.password
+    password = spec.security.password if spec.security.default.enabled else None
+    login = sentinel_login(spec.security)
     values = {
         "own": config_text.directive,
         "seat": home.seat,
@@ -65,12 +66,14 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "address": home.address,
         "port": home.ports["client"],
         "tls": tls_values(spec, home),
-        "protected": password is not None or is_loopback(home.address),
+        "protected": spec.security.closed or is_loopback(home.address),
         "data": home.data,
         "pidfile": home.pidfile,
         "log": home.log,
         "notify": home.notify,
         "password": password.reveal() if password is not None else "",
+        "login_user": login.user if login else "",
+        "login_password": login.password.reveal() if login else "",
         "users": [*users.lines(sentinel_security(spec.security))],
     }
     return render("server/sentinel.conf.j2", values)

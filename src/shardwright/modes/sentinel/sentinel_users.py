@@ -1,9 +1,13 @@
-"""`sentinel_security`: the users of Sentinels. They have the same passwords there as on servers, but other rights."""
+"""The users of Sentinels. They have the same names and passwords there as on servers, but other rights. Pure."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.engines.acl_roles import Role, grants
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.login import Login
+from shardwright.server.users import Users
 from shardwright.spec.model import Security
 
 EXPORTER_RULES = (
@@ -16,8 +20,47 @@ EXPORTER_RULES = (
     "+sentinel|get-master-addr-by-name",
 )
 """What exporters and proxies need of a Sentinel. Sentinels reject the rules of servers, because they lack most commands."""
+CLIENT_RULES = (
+    "&*",
+    *EXPORTER_RULES,
+    *("+ping", "+role", "+sentinel|master", "+sentinel|replicas"),
+    *("+subscribe", "+psubscribe", "+unsubscribe", "+punsubscribe"),
+)
+"""What clients need to find the primary and to hear of failovers. Not PUBLISH: it can announce another primary."""
+_ALL = ("~*", "&*", "+@all")
+_RULES = {Role.OPERATOR: _ALL, Role.SENTINEL: _ALL, Role.EXPORTER: EXPORTER_RULES, Role.NONE: ()}
+_COMMANDS = frozenset(
+    {"acl", "auth", "client", "command", "hello", "info", "ping", "role", "sentinel", "shutdown"}
+    | {"publish", "subscribe", "psubscribe", "unsubscribe", "punsubscribe"}
+)
+"""All commands that Sentinels have."""
 
 
 def sentinel_security(security: Security) -> Security:
-    """The users and passwords that Sentinels get. Apart from `default`, `cluster.yml` has users only for exporters."""
-    return replace(security, users=tuple(replace(user, rules=EXPORTER_RULES) for user in security.users))
+    """The users and passwords that Sentinels get."""
+    return replace(security, users=tuple(replace(u, rules=_RULES.get(u.role, CLIENT_RULES)) for u in security.users))
+
+
+def sentinel_login(security: Security) -> Login | None:
+    """How Sentinels log in to servers and to each other: as the first user with their role, else as shardwright does.
+
+    The name of the user `default` is empty. None if no password is needed.
+    """
+    own = (login for user in security.others if user.role is Role.SENTINEL for login in user.logins)
+    login = next(own, security.login)
+    return replace(login, user="") if login is not None and login.user == DEFAULT else login
+
+
+def reworded(found: Users, security: Security) -> Users:
+    """The users of a Sentinel, with the rules of `security` wherever these allow the same.
+
+    Redis 7.0 lists rights by category, and a category has fewer commands on a Sentinel than on a server.
+    """
+    wanted = {user.name: " ".join(user.rules) for user in security.users}
+    same = (name for name in wanted if name in found and _grants(found[name].rules) == _grants(wanted[name]))
+    return {**found, **{name: replace(found[name], rules=wanted[name]) for name in same}}
+
+
+def _grants(rules: str) -> tuple[frozenset[str], set[str]]:
+    patterns, commands = grants(rules)
+    return patterns, {command for command in commands if command.partition("|")[0] in _COMMANDS}

@@ -74,6 +74,16 @@ class Topology:
         return replace(self, left_out=frozenset(seat for seat in self.nodes if seat.host in hosts))
 
     @property
+    def all_servers(self) -> tuple[Seat, ...]:
+        """The servers that stay, and those that leave."""
+        return (*self.nodes, *self.spares)
+
+    @property
+    def all_sentinels(self) -> tuple[Seat, ...]:
+        """The Sentinels that stay, and one beside each server that leaves: any of these may have had one."""
+        return (*self.sentinels, *(beside(seat, SENTINEL) for seat in self.spares))
+
+    @property
     def quorum(self) -> str:
         """How many Sentinels must agree that the primary is down."""
         return dict(self.options)["quorum"]

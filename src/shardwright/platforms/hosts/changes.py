@@ -49,7 +49,7 @@ from shardwright.server.appendonly import APPENDONLY, SWITCHING, with_appendonly
 from shardwright.spec.model import ServiceManager
 
 _LOGINS = re.compile(
-    r"^(?:requirepass|masteruser|masterauth|user|protected-mode|sentinel sentinel-pass) .*\n", re.MULTILINE
+    r"^(?:requirepass|masteruser|masterauth|user|protected-mode|sentinel sentinel-(?:user|pass)) .*\n", re.MULTILINE
 )
 _VERSION = re.compile(r"\bv=([0-9.]+)")
 

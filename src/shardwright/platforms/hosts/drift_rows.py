@@ -44,7 +44,7 @@ def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
 
 def edited_configs(blueprint: Blueprint, state: HostState) -> dict[str, File]:
     """The configuration files that exist with a different text, by path, with the text that they should have."""
-    configs = {i.config for i in blueprint.instances}
+    configs = {i.config for i in blueprint.servers}
     actions = [c.action for c in changes(blueprint, state).changes]
     files = [a for a in actions if isinstance(a, File) and a.path in configs]
     return {f.path: f for f in files if state.path(f.path).kind == "file"}
@@ -104,10 +104,10 @@ def _services(
 
 
 def _file(file: File, blueprint: Blueprint, now: PathState) -> Iterator[Drift]:
-    """The row for one file. A configuration file with different text gets none: its lines are compared instead."""
+    """The row for one file. A server's configuration with different text gets none: its lines are compared instead."""
     if (
         now.kind == "file"
-        and any(i.config == file.path for i in blueprint.instances)
+        and any(i.config == file.path for i in blueprint.servers)
         and _mode(file) == _found(file, now)
     ):
         return

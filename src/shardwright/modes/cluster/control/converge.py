@@ -21,10 +21,10 @@ from shardwright.modes.cluster.control.refused_steps import TRIES
 from shardwright.modes.cluster.control.restart_needs import RestartNeeds, outdated_by_view, restart_needs
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.fingerprint import basis
-from shardwright.modes.cluster.plan.stale_plan import refuse_stale_plan
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.restart_needs import refuse_upgrade_path
+from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 
 ROUNDS = 24

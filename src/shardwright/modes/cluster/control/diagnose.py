@@ -17,12 +17,12 @@ from shardwright.model.login import Login
 from shardwright.model.plan import Phase
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.read_users import read_users, with_other_password
 from shardwright.modes.cluster.control.wait import Unmet
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.silence_remedies import remedy
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.read_users import read_users, with_other_password
 from shardwright.ports import BusProber, Transport, Unreachable
 from shardwright.server.limits import disk_hint
 

@@ -15,10 +15,10 @@ from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.control.observe import TIMEOUT, observe
-from shardwright.modes.cluster.control.read_users import read_users, with_other_password
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import NodeView, Observation, PeerView
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.replication.control.read_users import read_users, with_other_password
 from shardwright.ports import Clock, Transport
 from shardwright.server.running_settings import readable_settings
 

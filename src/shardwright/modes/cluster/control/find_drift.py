@@ -8,7 +8,6 @@ from dataclasses import replace
 from shardwright.model.auth_state import AuthState
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observe import observe
-from shardwright.modes.cluster.control.read_users import read_users, with_other_password
 from shardwright.modes.cluster.control.run import RunResult
 from shardwright.modes.cluster.drift import drift_report, find_differences
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
@@ -16,6 +15,7 @@ from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify.users import users
+from shardwright.modes.replication.control.read_users import read_users, with_other_password
 from shardwright.modes.run_context import RunContext
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.logins import valid

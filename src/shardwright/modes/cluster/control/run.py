@@ -9,8 +9,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ShardwrightError
-from shardwright.model.auth_state import DEFAULT
-from shardwright.model.login import Login
 from shardwright.model.plan import Configure, Phase, Plan, Until, steps_of, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import Moment, ProgressEvent
@@ -21,23 +19,22 @@ from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import Outcome, converge
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
 from shardwright.modes.cluster.control.price_plan import price_plan
-from shardwright.modes.cluster.control.read_users import read_users, with_other_password
 from shardwright.modes.cluster.control.restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.fingerprint import Basis, basis
-from shardwright.modes.cluster.plan.stale_plan import refuse_stale_plan
 from shardwright.modes.cluster.silence_remedies import lacking_rights
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.cluster.verify.users import users
-from shardwright.modes.replication.control.password_rotation import Rotation, refused
-from shardwright.modes.replication.password_findings import previous_findings, retired_findings, standing_findings
+from shardwright.modes.replication.control.password_rotation import refused
+from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
+from shardwright.modes.replication.password_findings import standing_findings
 from shardwright.modes.replication.restart_needs import outdated_findings
+from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
-from shardwright.spec.model import UserSpec
 
 WHOLE_LIMIT = 30.0
 """Seconds that a cluster has to become whole before it is verified, if no step is left."""
@@ -213,22 +210,13 @@ def _logins(topology: Topology, context: RunContext) -> list[Finding]:
     rotation = context.rotation
     if rotation is None or not rotation.security.closed:
         return []
-    security, found = rotation.security, rotation.survey(_all_seats(topology))
+    found = rotation.survey(_all_seats(topology))
     heard = {*found.standings, *found.unheard}
     judged = [seat for seat in _all_seats(topology) if seat in heard]
     return [
         *standing_findings(found.standings, stale_files=rotation.stale_files),
-        *(finding for user in (security.default, *security.others) for finding in _tried(user, judged, rotation)),
+        *old_password_findings(judged, rotation),
     ]
-
-
-def _tried(user: UserSpec, judged: Sequence[Seat], rotation: Rotation) -> Iterator[Finding]:
-    """Findings about old passwords of `user`, from attempts to log in with them."""
-    field = "security" if user.name == DEFAULT else f"users.{user.name}"
-    if user.retired is not None:
-        yield from retired_findings(judged, rotation.try_login(Login(user.retired, user.name), judged)[0], field)
-    if user.previous is not None and user.enabled:
-        yield from previous_findings(judged, rotation.try_login(Login(user.previous, user.name), judged)[0], field)
 
 
 def _wait_until_whole(topology: Topology, state: ClusterState, context: RunContext) -> ClusterState:

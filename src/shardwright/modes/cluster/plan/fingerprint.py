@@ -12,11 +12,10 @@ nodes. Settings are stored as digests so that their values do not end up in a fi
 
 from __future__ import annotations
 
-import hashlib
-import json
 from collections.abc import Mapping
 from typing import Any
 
+from shardwright.model.saved_plan import digest
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 
@@ -27,11 +26,6 @@ Basis = Mapping[str, Any]
 def fingerprint(topology: Topology, state: ClusterState) -> str:
     """The sha256 of `basis` in canonical JSON, in hexadecimal."""
     return digest(basis(topology, state))
-
-
-def digest(value: object) -> str:
-    """The sha256 of JSON values, in hexadecimal. The order of names does not matter."""
-    return hashlib.sha256(json.dumps(value, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
 
 def basis(topology: Topology, state: ClusterState) -> Basis:

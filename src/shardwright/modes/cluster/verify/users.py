@@ -1,148 +1,21 @@
-"""Checks users: are they the same on all servers, is any open to everyone, can replicas log in to new primaries?
-
-Servers do not copy users to their replicas, so a user that exists on one node only can't log in after a failover. A
-working link proves nothing about the next one: it was opened with the user and password of that time.
-"""
+"""Checks the users of all nodes."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
-from ipaddress import ip_address
+from collections.abc import Collection, Iterator
 
-from shardwright.engines.acl_roles import grants
-from shardwright.model.auth_state import DEFAULT
-from shardwright.model.report import Finding, Severity
+from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.server.accounts import Accounts, User
+from shardwright.modes.replication.user_findings import Told, exposed, user_findings
 from shardwright.spec.model import Security
-
-Told = Mapping[Seat, Accounts]
 
 
 def users(
     topology: Topology, state: ClusterState, told: Told, security: Security, *, unlike: Collection[Seat]
 ) -> Iterator[Finding]:
-    """Report replicas that could not log in, users that differ between nodes, and unexpected administrators.
-
-    Args:
-        topology: the wanted topology.
-        state: the current state.
-        told: the accounts of all servers that report them.
-        security: the users of `cluster.yml`. If it sets a password, other checks report an open default user.
-        unlike: servers that would log in to a new primary with a wrong password.
-    """
-    yield from _refused(topology, told, unlike)
-    yield from _differing(told)
-    named = {DEFAULT, *(user.name for user in security.users)}
-    yield from _administrators(told, named)
-    if security.users:
-        yield from _further(told, named)
+    """The findings of `user_findings`, and a warning if other hosts can reach servers that have no password."""
+    yield from user_findings([shard.members for shard in topology.shards], told, security, unlike=unlike)
     if not security.closed:
-        yield from _exposed(topology, state, told)
-
-
-def refusing(topology: Topology, told: Told) -> dict[Seat, tuple[Seat, ...]]:
-    """For each server, the members of its shard that would refuse it as a replica."""
-    found = {}
-    for shard in topology.shards:
-        members = [seat for seat in shard.members if seat in told]
-        for seat in members:
-            closed = tuple(m for m in members if m != seat and not told[m].admits(told[seat]))
-            if closed:
-                found[seat] = closed
-    return found
-
-
-def _refused(topology: Topology, told: Told, unlike: Collection[Seat]) -> Iterator[Finding]:
-    for seat in sorted(unlike):
-        message = f"{seat.name} would log in to a new primary with another password than the cluster's"
-        hint = "CONFIG SET masterauth there to the cluster's password; the file has it already if the deploy wrote it"
-        yield Finding("replication-password", Severity.ERROR, seat.name, message, hint)
-    for seat, closed in refusing(topology, told).items():
-        if seat in unlike:
-            continue
-        others = ", ".join(member.name for member in closed)
-        message = f"{seat.name} could not replicate {others} after a failover: its login is refused"
-        hint = "CONFIG SET masteruser and masterauth there to what the other members of its shard have"
-        yield Finding("replication-login", Severity.ERROR, seat.name, message, hint)
-
-
-def _differing(told: Told) -> Iterator[Finding]:
-    for name in sorted({name for accounts in told.values() for name in accounts.users}):
-        found = {seat: _compared(accounts.users.get(name)) for seat, accounts in told.items()}
-        usual, _ = Counter(found.values()).most_common(1)[0]
-        others = sorted(seat.name for seat, user in found.items() if user != usual)
-        if others:
-            message = f"the user {name} is not the same on {', '.join(others)} as on the other nodes"
-            hint = "compare ACL LIST; set the user alike on every node, since servers do not copy users to each other"
-            yield Finding("users-differ", Severity.ERROR, ", ".join(others), message, hint)
-
-
-def _compared(user: User | None) -> object:
-    """The parts of a user that must be the same on every node.
-
-    The wording of rules does not count, nor do the rights of a disabled user.
-    """
-    if user is None or not user.active:
-        return None if user is None else user.hashes
-    return user.open, user.hashes, grants(user.rules)
-
-
-def _administrators(told: Told, named: Collection[str]) -> Iterator[Finding]:
-    """Users with all rights that `cluster.yml` does not name."""
-    places: dict[tuple[str, bool], list[str]] = {}
-    for seat, accounts in told.items():
-        for user in accounts.users.values():
-            if user.name not in named and user.administers:
-                places.setdefault((user.name, user.open), []).append(seat.name)
-    for (name, is_open), where in sorted(places.items()):
-        does = "may run every command" + (" and needs no password" if is_open else "")
-        message = f"the user {name} {does} on {len(where)} of {len(told)} nodes, and cluster.yml does not name it"
-        severity, code = (Severity.ERROR, "user-open") if is_open else (Severity.WARNING, "user-unnamed")
-        yield Finding(code, severity, name, message, f"if nobody needs it: ACL DELUSER {name} on every node")
-
-
-def _further(told: Told, named: Collection[str]) -> Iterator[Finding]:
-    """Other users that `cluster.yml` does not name."""
-    found = Counter(
-        user.name
-        for accounts in told.values()
-        for user in accounts.users.values()
-        if user.name not in named and not user.administers
-    )
-    for name, number in sorted(found.items()):
-        message = (
-            f"{number} of {len(told)} nodes have the user {name}, which is not in cluster.yml; a restart removes it"
-        )
-        yield Finding("user-kept", Severity.INFO, name, message, "to keep it, write it under users in cluster.yml")
-
-
-def _exposed(topology: Topology, state: ClusterState, told: Told) -> Iterator[Finding]:
-    """Servers without a password whose address other hosts can reach."""
-    places = [
-        state.nodes[seat].view.at
-        for seat, accounts in told.items()
-        if not accounts.protected and _is_open(accounts) and _reached(state.nodes[seat].view.address)
-    ]
-    if places:
-        message = (
-            f"anyone who reaches {places[0]} can run every command: {len(places)} nodes accept clients without a "
-            "password"
-        )
-        hint = "set security.password in cluster.yml and deploy, or let only clients reach these ports"
-        yield Finding("access-open", Severity.WARNING, topology.name, message, hint)
-
-
-def _is_open(accounts: Accounts) -> bool:
-    user = accounts.users.get(DEFAULT)
-    return user is not None and user.open and user.administers
-
-
-def _reached(address: str) -> bool:
-    try:
-        return not ip_address(address).is_loopback
-    except ValueError:
-        return True
+        yield from exposed(topology.name, {seat: (view.address, view.port) for seat, view in state.views.items()}, told)

@@ -29,7 +29,7 @@ from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePa
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.replication.password_phases import admit_phase, limit_phase, retire_phase, set_phases, use_phase
-from shardwright.ports import Answer, Command, ReplyError, Transport
+from shardwright.ports import Answer, Command, Reply, ReplyError, Transport
 from shardwright.server.logins import (
     ASKED,
     admit_commands,
@@ -102,10 +102,17 @@ class Rotation:
         """Whether this run changed running servers but not their files."""
         return (self.begun or bool(self.done)) and not self.writes_files
 
-    def survey(self, seats: Iterable[Seat], *, anew: bool = False) -> Survey:
+    def survey(
+        self,
+        seats: Iterable[Seat],
+        *,
+        anew: bool = False,
+        questions: Sequence[Command] = ASKED,
+        read: Callable[[Sequence[Reply], Security], AuthState] = standing,
+    ) -> Survey:
         """Ask every server for its users, with the first login that works and has the rights for it.
 
-        `anew` makes it use new connections only.
+        `anew` makes it use new connections only. Sentinels need other `questions`, whose replies `read` parses.
         """
         left = dict.fromkeys(seats)
         standings: dict[Seat, AuthState] = {}
@@ -113,11 +120,11 @@ class Rotation:
         silences: dict[Seat, Silence] = {}
         for login in self._logins():
             known = login == self.security.login and not anew
-            asked = dict.fromkeys(left, ASKED)
+            asked = dict.fromkeys(left, questions)
             answers = self.main.ask(asked, timeout=TIMEOUT) if known else self.ask_as(login, asked)
             for seat, answer in answers.items():
                 try:
-                    standings[seat] = standing([] if isinstance(answer, Silence) else answer, self.security)
+                    standings[seat] = read([] if isinstance(answer, Silence) else answer, self.security)
                 except ObservationError as error:
                     reason = "unauthorised" if _may_not(answer) else "unreadable"
                     unread = Silence(seat, reason, error.message)

@@ -26,6 +26,7 @@ from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import hand_over
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.phase_ends import unmet
+from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.error_replies import RefusalReason, reason_of
@@ -88,7 +89,7 @@ class PhaseRunner:
             if isinstance(step, Failover) and (why := hand_over(step, self.topology, before, self.context)):
                 refused[step] = why
         rows: dict[Seat, list[tuple[Step, Command]]] = defaultdict(list)
-        transport, login = self.context.transport, self.context.security.login
+        transport, login = self.context.transport, sentinel_login(self.context.security)
         for step in steps:
             if step not in refused and not isinstance(step, Failover):
                 rows[step.node] += [(step, c) for c in commands(step, self.topology, transport, login)]

@@ -2,65 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
-from shardwright.errors import PlanError
-from shardwright.model.login import Login
 from shardwright.model.report import Finding, Severity
-from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.password_rotation import Rotation, refused
-from shardwright.modes.replication.password_findings import previous_findings, retired_findings, standing_findings
+from shardwright.modes.replication.control.password_rotation import Rotation
+from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
+from shardwright.modes.replication.password_findings import standing_findings
+from shardwright.modes.replication.user_findings import exposed, user_findings
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.ports import Transport
 
 
-def check_passwords(topology: Topology, state: State, rotation: Rotation) -> Iterator[Finding]:
-    """Test with new connections who can log in. Also finds servers that use another password for their primary."""
-    if not rotation.security.closed:
-        return
-    found = [*standing_findings(rotation.survey(state.servers).standings, stale_files=rotation.stale_files)]
-    open_ones = [seat for seat, lets_in in rotation.try_login(None, state.sentinels)[0].items() if lets_in]
-    for seat in open_ones:
-        text = f"{seat} accepts commands without a password"
-        hint = "write requirepass into its configuration and start it again"
-        found.append(Finding("password-open", Severity.ERROR, str(seat), text, hint))
+def check_passwords(topology: Topology, state: State, context: RunContext) -> Iterator[Finding]:
+    """Check who can log in, and whether servers and Sentinels could log in to a new primary."""
+    told, rotation = read_users(context.transport, state.servers), context.rotation
+    unlike = with_other_password(told, context.security.replication)
+    yield from user_findings([topology.nodes], told, context.security, unlike=unlike)
+    if not context.security.closed:
+        yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
+    elif rotation is not None:
+        yield from old_password_findings((*state.servers, *state.sentinels), rotation)
+        yield from _logins(topology, state, rotation)
+
+
+def _logins(topology: Topology, state: State, rotation: Rotation) -> Iterator[Finding]:
+    servers, sentinels = rotation.survey(state.servers).standings, read_sentinels(state.sentinels, rotation).standings
+    found = [*standing_findings({**servers, **sentinels}, stale_files=rotation.stale_files)]
+    for seat in (seat for seat, one in sentinels.items() if not one.replicates):
+        text = f"{seat} does not have the login of cluster.yml for other Sentinels (sentinel-user, sentinel-pass)"
+        found.append(Finding("user-unlike", Severity.WARNING, seat.name, text, "run a deploy: it sets them"))
     yield from found
-    everyone, default = (*state.servers, *state.sentinels), rotation.security.default
-    if default.retired is not None:
-        yield from retired_findings(everyone, rotation.try_login(Login(default.retired), everyone)[0], "security")
-    if default.previous is not None:
-        yield from previous_findings(everyone, rotation.try_login(Login(default.previous), everyone)[0], "security")
-    if not found:
+    if servers and not found:
         text = (
-            f"{len(state.servers)} servers and {len(state.sentinels)} Sentinels accept the password, and reject clients "
-            "without it"
+            f"{len(servers)} servers and {len(sentinels)} Sentinels accept the password, and reject clients without it"
         )
         yield Finding("passwords-alike", Severity.OK, topology.name, text)
-
-
-def refuse_other_passwords(rotation: Rotation, running: Iterable[Seat]) -> Transport:
-    """Reject a new password before it is written to files, if the running servers can't be changed to it.
-
-    Returns:
-        A transport that logs in to each server with a password that it accepts.
-
-    Raises:
-        ObservationError: ``password-refused``.
-        PlanError: ``sentinels-not-yet``.
-    """
-    if not rotation.security.closed:
-        return rotation.main
-    found = rotation.survey(running)
-    if found.refusing:
-        raise refused(found.refusing, rotation.security)
-    if found.open:
-        text = (
-            "the servers run without a password, and cluster.yml has one: this version can't set it with Sentinels yet"
-        )
-        raise PlanError(
-            "sentinels-not-yet",
-            text,
-            hint="remove security.password from cluster.yml; or remove the deployment and deploy it again",
-        )
-    return rotation.transport_with_working_logins(found)

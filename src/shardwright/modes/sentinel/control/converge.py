@@ -13,6 +13,7 @@ from itertools import count
 from shardwright.errors import ApplyError
 from shardwright.model.plan import Plan
 from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.restart_needs import refuse_upgrade_path
 from shardwright.modes.run_context import RunContext
@@ -53,8 +54,10 @@ class Outcome:
     known: RestartNeeds
 
 
-def converge(topology: Topology, context: RunContext) -> Outcome:
+def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | None = None) -> Outcome:
     """Bring the servers and Sentinels to the state that `topology` asks for.
+
+    With a saved plan, it restarts only those that the plan names.
 
     Raises:
         ObservationError: a server or Sentinel did not answer.
@@ -64,8 +67,9 @@ def converge(topology: Topology, context: RunContext) -> Outcome:
     topology, state, known = restart_needs(topology, await_settled(topology, context), context)
     if context.restarts:
         refuse_upgrade_path(state.servers, known.starts)
-    first = made = plan(topology, _judged(topology, state, known, context))
-    runner, rounds = PhaseRunner(topology, context, known), ROUNDS + len(first.phases)
+    consented = known if saved_plan is None else known.only(saved_plan.restarts)
+    first = made = plan(topology, _judged(topology, state, consented, context))
+    runner, rounds = PhaseRunner(topology, context, consented), ROUNDS + len(first.phases)
     for turn in count(1):
         require_consent(made, context.allowed)
         if made.empty:
@@ -78,7 +82,7 @@ def converge(topology: Topology, context: RunContext) -> Outcome:
             context.lock.require()
         runner.carry_out(made.phases[0], state)
         state = await_settled(topology, context)
-        made = plan(topology, _judged(topology, state, known, context))
+        made = plan(topology, _judged(topology, state, consented, context))
     return Outcome(topology, first, await_contact("replicas", CONTACT_LIMIT, topology, context), known)
 
 

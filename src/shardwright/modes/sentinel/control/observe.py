@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
@@ -18,13 +20,14 @@ TIMEOUT = 5.0
 """Time limit in seconds for each server, including the connection."""
 
 
-def observe(topology: Topology, transport: Transport) -> State:
-    """The views of all servers and Sentinels.
+def observe(topology: Topology, transport: Transport, settings: Sequence[str] = ()) -> State:
+    """The views of all servers and Sentinels. `settings` are read in addition to those of `topology`.
 
     If one gives no view, the state has a `Silence` for it; nothing is raised.
     """
     servers = dict.fromkeys(
-        topology.nodes, server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS])])
+        topology.nodes,
+        server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS, *settings])]),
     )
     sentinels = dict.fromkeys(topology.sentinels, sentinel_questions(topology.primary_name))
     views: dict[Seat, ServerView] = {}

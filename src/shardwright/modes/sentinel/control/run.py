@@ -11,6 +11,7 @@ from shardwright.model.plan import Phase, Plan, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.report import Finding, Report
+from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
@@ -18,11 +19,12 @@ from shardwright.modes.replication.restart_needs import outdated_findings
 from shardwright.modes.replication.setting_hazards import setting_hazards
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import sentinel_passwords
-from shardwright.modes.sentinel.control.check_passwords import check_passwords, refuse_other_passwords
+from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.converge import converge
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.sentinel.control.single_writer import try_writes
+from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.plan import plan, refuse_silent
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import State, incomplete
@@ -56,7 +58,7 @@ class RunResult:
 
 @dataclass(frozen=True, slots=True)
 class PlanPreview:
-    """A plan that is only shown, with its price. `basis` is empty, because these plans can't be saved yet."""
+    """A plan that is only shown, with its price and the facts that it was made from."""
 
     made: Plan
     price: Price
@@ -67,47 +69,58 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     """Plan what `deploy` would do, and what that costs. Changes nothing.
 
     Raises:
-        ObservationError: ``nodes-silent``.
+        ObservationError: ``nodes-silent``, ``password-refused``.
         PlanError: see `plan`.
     """
+    logins = sentinel_passwords.forecast(topology, context)
+    context = logins.context
     state = observe(topology, context.transport)
     refuse_silent(topology, state)
+    facts = basis(topology, state)
     if context.supervisor is None:
-        state = outdated_by_view(topology, state, context)
+        state = state if context.closing else outdated_by_view(topology, state, context)
     else:
         topology, state, known = restart_needs(topology, state, context)
         state = known.add(topology, state) if context.restarts else state
     made = plan(topology, state)
-    made = replace(made, phases=(*context.encryption_phases(topology.nodes), *made.phases))
-    return PlanPreview(made, price(made, topology, state), {})
+    phases = (*logins.before, *context.encryption_phases(topology.nodes), *made.phases, *logins.after)
+    made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
+    return PlanPreview(made, price(made, topology, state), facts)
 
 
-def refuse_harmful_settings(topology: Topology, context: RunContext, running: Iterable[Seat]) -> None:
+def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
     """Reject settings that would harm data or clients, unless the user allowed that.
 
     Call this before writing the files.
 
     Raises:
         ObservationError: ``password-refused``.
-        PlanError: ``hazard-not-allowed``, ``sentinels-not-yet``.
+        PlanError: ``hazard-not-allowed``.
     """
-    if context.rotation is not None:
-        context = replace(context, transport=refuse_other_passwords(context.rotation, tuple(running)))
+    logins = sentinel_passwords.forecast(topology, context)
+    context = logins.context
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
     hazards = setting_hazards(topology, state.servers, lambda _: topology.name)
-    require_consent(Plan((), hazards, ""), context.allowed)
+    require_consent(Plan((), (*logins.hazards, *hazards), ""), context.allowed)
 
 
-def deploy(topology: Topology, context: RunContext, *, canary: bool, extra_findings: Iterable[Finding]) -> RunResult:
+def deploy(
+    topology: Topology,
+    context: RunContext,
+    saved_plan: SavedPlan | None,
+    *,
+    canary: bool,
+    extra_findings: Iterable[Finding],
+) -> RunResult:
     """Bring the servers and Sentinels to the state that `topology` asks for, then verify them.
 
     Raises:
         ShardwrightError: see `converge`. An unhealthy result raises nothing; it is in the report.
     """
     try:
-        _admit(topology, context)
+        context = replace(context, closing=_admit(topology, context))
         context.change_encryption(topology.nodes)
-        outcome = converge(topology, context)
+        outcome = converge(topology, context, saved_plan)
         _retire(outcome.topology, outcome.state, context)
     except ShardwrightError as error:
         error.done = context.record.words
@@ -118,15 +131,18 @@ def deploy(topology: Topology, context: RunContext, *, canary: bool, extra_findi
     return RunResult(report, context.record.phases, outcome.first.fingerprint)
 
 
-def _admit(topology: Topology, context: RunContext) -> None:
-    """Make servers and Sentinels accept and use the password of `cluster.yml`. They still accept the old one."""
-    rotation = context.rotation
-    if rotation is None or not rotation.security.closed:
-        return
-    refuse_other_passwords(rotation, topology.nodes)
-    with context.recording_rotation():
-        rotation.admit(topology.nodes, context.progress)
-    sentinel_passwords.admit(topology, context, rotation)
+def _admit(topology: Topology, context: RunContext) -> bool:
+    """Make servers and Sentinels accept and use the passwords of `cluster.yml`. They still accept the old ones.
+
+    Returns whether servers have no password yet, and get their first one at the end of the run.
+    """
+    logins = sentinel_passwords.forecast(topology, context)
+    require_consent(Plan((), logins.hazards, ""), context.allowed)
+    if context.rotation is not None and logins.before:
+        with context.recording_rotation():
+            context.rotation.admit(topology.all_servers, context.progress)
+        sentinel_passwords.admit(topology, context, context.rotation)
+    return logins.context.closing
 
 
 def _retire(topology: Topology, state: State, context: RunContext) -> None:
@@ -134,9 +150,9 @@ def _retire(topology: Topology, state: State, context: RunContext) -> None:
     rotation = context.rotation
     if rotation is None or not rotation.security.closed or incomplete(topology, state):
         return
-    with context.recording_rotation():
-        rotation.retire(topology.nodes, context.progress)
     sentinel_passwords.retire(topology, context, rotation)
+    with context.recording_rotation():
+        rotation.retire(topology.all_servers, context.progress)
 
 
 def verify_only(
@@ -172,8 +188,7 @@ def _prove(
     found = [*extra_findings]
     if canary and state.servers:
         found += try_writes(topology, state, context.transport)
-    if context.rotation is not None:
-        found += check_passwords(topology, state, context.rotation)
+    found += check_passwords(topology, state, context)
     found += context.encryption_findings((*state.servers, *state.sentinels))
     report = verify(topology, state, found)
     context.progress(ProgressEvent(Moment.FINISHED if report.healthy else Moment.FAILED, "verify"))

@@ -5,12 +5,15 @@ Read-only; keeps no password.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
+from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.cluster.control.observe import TIMEOUT
+from shardwright.modes.replication.control.password_rotation import TIMEOUT, Rotation
+from shardwright.modes.replication.password_findings import previous_findings, retired_findings
 from shardwright.ports import Transport
 from shardwright.server.accounts import ASKED, Accounts, hash_of, read_accounts
 
@@ -29,3 +32,13 @@ def with_other_password(accounts: Mapping[Seat, Accounts], login: Login | None) 
     """
     wanted = hash_of(login.password if login else None)
     return frozenset(seat for seat, found in accounts.items() if found.login_hash != wanted)
+
+
+def old_password_findings(seats: Sequence[Seat], rotation: Rotation) -> Iterator[Finding]:
+    """Findings about the previous and retired passwords of all users, from attempts to log in with them."""
+    for user in (rotation.security.default, *rotation.security.others):
+        field = "security" if user.name == DEFAULT else f"users.{user.name}"
+        if user.retired is not None:
+            yield from retired_findings(seats, rotation.try_login(Login(user.retired, user.name), seats)[0], field)
+        if user.previous is not None and user.enabled:
+            yield from previous_findings(seats, rotation.try_login(Login(user.previous, user.name), seats)[0], field)

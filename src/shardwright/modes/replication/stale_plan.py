@@ -14,7 +14,6 @@ from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
 from shardwright.model.saved_plan import SavedPlan
-from shardwright.modes.cluster.plan.fingerprint import Basis
 
 SHOWN = 6
 CUT = 60
@@ -46,7 +45,7 @@ def refuse_foreign_plan(saved: SavedPlan, *, cluster: str, spec_sha256: str, too
         )
 
 
-def refuse_stale_plan(saved: SavedPlan, now: Basis, made: Plan) -> None:
+def refuse_stale_plan(saved: SavedPlan, now: Mapping[str, Any], made: Plan) -> None:
     """Reject a saved plan that differs from `made`, the current plan, which was made from `now`.
 
     Raises:
@@ -98,6 +97,8 @@ def _of_node(then: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:
         yield f"was a {then.get('role')} and is a {now['role']}"
     elif _differs(then, now, "primary"):
         yield f"replicates {str(now['primary'])[:8]} and replicated {str(then.get('primary'))[:8]}"
+    if _differs(then, now, "follows"):
+        yield f"followed {then.get('follows') or 'no primary'} and follows {now['follows'] or 'no primary'}"
     if _differs(then, now, "slots"):
         yield f"owned {_cut(then.get('slots'))} and owns {_cut(now['slots'])}"
     if _differs(then, now, "holds_keys"):
