@@ -11,8 +11,10 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import MasterNotFoundError, Sentinel
-from tests.kit.environments import CANARY, Environment, Result, client, logs_in
+from tests.kit.ansible_runs import Played
+from tests.kit.environments import CANARY, Result, client, logs_in
 from tests.kit.lab import Lab, LabHost
+from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
 
@@ -30,16 +32,23 @@ users: {{metrics: {{role: exporter, password: {{env: NEXT_PASSWORD}}}}}}
 haproxy: true
 """
 SERVER, SENTINEL = "shardwright-trial@6379", "shardwright-trial-sentinel@26379"
+PAUSE = 0.05
+WINDOW = 5 + 2
+"""Seconds of writes that a cut may lose: `min-replicas-max-lag`, which a server rounds down and checks once a second."""
 LIMIT = 60.0
 """Seconds for a failover: at times no Sentinel is elected at the first attempt."""
 
 
-class Deployment(Environment):
+def row(host: LabHost, more: str = "") -> str:
+    return f"  - {{name: {host.name}, address: {host.address}, zone: {host.zone}{more}}}"
+
+
+class Deployment(Played):
     """A server and a Sentinel on each of three hosts."""
 
     def __init__(self, directory: Path, hosts: list[LabHost], engine: str) -> None:
         self.hosts = {host.address: host for host in hosts}
-        rows = "\n".join(f"  - {{name: {h.name}, address: {h.address}, zone: {h.zone}}}" for h in hosts)
+        rows = "\n".join(map(row, hosts))
         key, known_hosts = hosts[0].ssh_key, hosts[0].known_hosts
         given = {"password": CANARY, "socket_timeout": 1, "retry": Retry(NoBackoff(), 0)}
         self.client = Sentinel([(address, 26379) for address in self.hosts], sentinel_kwargs=given, **given)
@@ -87,10 +96,10 @@ def is_proved(result: Result) -> bool:
 
 @pytest.fixture(scope="module")
 def made(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Deployment:
-    """Formed once; each test leaves it proved."""
+    """Formed once, by Ansible; each test leaves it proved."""
     deployment = Deployment(tmp_path_factory.mktemp("sentinels"), lab.fresh(3), "redis")
-    first = deployment.run()
-    assert is_proved(first), first
+    first = deployment.play()
+    assert first.code == 0, first
     assert "zone-loss-survived" in (deployment.directory / "reports/latest.json").read_text()
     return deployment
 
@@ -157,6 +166,103 @@ def test_a_replaced_program_restarts_sentinels_and_servers(made: Deployment) -> 
     assert (len(before), pids() & before) == (6, set())
     assert made.client.master_for("cache").get("greeting") == b"upgraded"
     assert made.run().changed_nothing
+
+
+def cut_under_a_writer(lab: Lab, made: Deployment, cut: Callable[[LabHost, list[LabHost]], object]) -> tuple[int, int]:
+    """Write to the primary until `cut` makes it refuse. Returns how many writes it acknowledged, and how many are lost.
+
+    Writes are at least `PAUSE` apart. So a slow machine loses fewer, never more.
+    """
+    old, acknowledged = made.primary(), []
+    assert old is not None
+    made.write_everywhere("before the cut")
+    cut(old, [host for host in made.hosts.values() if host != old])
+    try:
+        with client(old.address, 6379) as one, pytest.raises(redis.ResponseError, match="NOREPLICAS"):  # noqa: PT012
+            for _ in range(round(LIMIT / PAUSE)):
+                one.set(key := f"cut:{time.monotonic_ns()}", 1)
+                acknowledged.append(key)
+                time.sleep(PAUSE)
+        others = [client(address, 26379) for address in made.hosts if address != old.address]
+        wait_for(lambda: all(one.sentinel_master("cache")["ip"] != old.address for one in others))
+        assert made.shardwright("status", ".").code == 1
+    finally:
+        lab.faults.heal(*made.hosts.values())
+    again = made.shardwright("apply", ".")
+    assert is_proved(again), again
+    assert made.primary() not in (None, old)
+    primary = made.client.master_for("cache")
+    assert primary.get("greeting") == b"before the cut"
+    return len(acknowledged), len(acknowledged) - primary.exists("none", *acknowledged)
+
+
+@pytest.mark.parametrize("alone", [False, pytest.param(True, marks=pytest.mark.long)], ids=["halves", "primary alone"])
+def test_a_primary_that_is_cut_off_loses_no_more_than_its_settings_allow(
+    lab: Lab, made: Deployment, alone: bool
+) -> None:
+    def cut(old: LabHost, others: list[LabHost]) -> None:
+        if alone:
+            lab.faults.block_port(old, 6379, old, *others)
+        else:
+            lab.faults.partition(old, *others)
+
+    acknowledged, lost = cut_under_a_writer(lab, made, cut)
+    print(f"\n{acknowledged} writes acknowledged during the cut, {lost} lost")
+    assert lost <= WINDOW / PAUSE + 1
+
+
+@pytest.mark.long
+def test_a_sentinel_that_is_cut_off_causes_no_failover_and_no_loss(lab: Lab, made: Deployment) -> None:
+    primary = made.primary()
+    assert primary is not None
+    lone = next(host for host in made.hosts.values() if host != primary)
+    with writing(26379, CANARY, host=primary.address, name="cache") as told:
+        lab.faults.partition(lone, *(host for host in made.hosts.values() if host != lone))
+        try:
+            wait_for(lambda: client(lone.address, 26379).sentinel_master("cache")["is_sdown"])
+            wait_for(lambda: "[sentinel-no-quorum]" in made.shardwright("status", ".").out)
+        finally:
+            lab.faults.heal(*made.hosts.values())
+        again = made.shardwright("apply", ".")
+    assert is_proved(again), again
+    assert (made.primary(), told.failed) == (primary, [])
+    assert client(primary.address, 6379).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["host", "zone"])
+def test_a_drill_cuts_off_the_primary_with_its_sentinel(made: Deployment, kind: str) -> None:
+    old = made.primary()
+    assert old is not None
+    old.exec(["sh", "-c", "command -v iptables || apt-get install -y iptables"])
+    epoch = client(old.address, 26379).sentinel_master("cache")["config-epoch"]
+    done = made.run("drill", "--data", "confirm_drill=trial", "--data", f"drill={kind}", timeout=280)
+    assert is_proved(done), done
+    assert made.primary() == old
+    assert client(old.address, 26379).sentinel_master("cache")["config-epoch"] >= epoch + 2
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_ansible_replaces_the_host_of_the_primary(lab: Lab, made: Deployment) -> None:
+    old, new, text = made.primary(), lab.ensure(4)[3], (made.directory / "cluster.yml").read_text()
+    assert old is not None
+    made.write_everywhere("moved")
+    added = row(new).replace(f"zone: {new.zone}", f"zone: {old.zone}")
+    made.write(text.replace(row(old), f"{row(old, ', leaving: true')}\n{added}"))
+    played = made.play("-e", '{"shardwright_allow": ["disconnects-clients"]}', timeout=600)
+    assert played.code == 0, played
+    removed = made.run("remove", "--limit", old.name, "--data", "allow=stops-servers")
+    assert removed.code == 0, removed
+    made.write(text.replace(row(old), added))
+    made.hosts[new.address] = new
+    del made.hosts[old.address]
+    again = made.run("cluster", "--data", "allow=disconnects-clients")
+    assert is_proved(again), again
+    for address in made.hosts:
+        said = client(address, 26379).sentinel_master("cache")
+        assert (said["ip"] in made.hosts, said["num-slaves"], said["num-other-sentinels"]) == (True, 2, 2)
+    wait_for(lambda: through_haproxy(new) == "moved")
 
 
 def test_remove_leaves_nothing(made: Deployment) -> None:

@@ -326,7 +326,7 @@ def test_a_drill_kills_the_primary_and_leaves_all_as_it_was(deployed: Deployment
     old = deployed.primary()
     consent = f"confirm_drill={deployed.name}"
     refused = deployed.run("drill", "--data", consent, "--data", "drill=host")
-    assert (refused.code, "[sentinels-not-yet]" in refused.err) == (4, True), refused
+    assert (refused.code, "[drill-not-survivable]" in refused.err) == (4, True), refused
     done = deployed.run("drill", "--data", consent)
     assert is_proved(done), done
     report = json.loads((deployed.directory / "reports/latest.json").read_text())
@@ -365,11 +365,11 @@ def test_drift_is_found_and_a_saved_plan_undoes_it_unless_it_is_stale(deployed: 
 
     deployed.shardwright("plan", ".", "--out", "plan.json")
     sentinel.sentinel_set("cache", "parallel-syncs", 2)
-    stale = deployed.shardwright("apply", ".", "--plan", "plan.json")
+    stale = deployed.run("cluster", "--data", f"plan={deployed.directory}/plan.json")
     assert (stale.code, "other settings: parallel-syncs" in stale.err) == (4, True), stale
     assert sentinel.sentinel_master("cache")["quorum"] == 3
     sentinel.sentinel_set("cache", "parallel-syncs", 1)
-    applied = deployed.shardwright("apply", ".", "--plan", "plan.json")
+    applied = deployed.run("cluster", "--data", f"plan={deployed.directory}/plan.json")
     assert is_proved(applied), applied
     assert sentinel.sentinel_master("cache")["quorum"] == 2
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
 from redis import Redis
@@ -93,10 +94,16 @@ class Machine:
         return _environment(self.directory, text)
 
     def start(self) -> None:
-        """Start all processes that do not run."""
+        """Start all processes that do not run, and wait until they listen."""
         for seat, process in self._all().items():
             if self._port(seat) not in self.running:
                 self._start(seat, process)
+        for port in self.running:
+            wait_for(partial(self._listens, port))
+
+    def _listens(self, port: int) -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex((self.address, port)) == 0
 
     def kill(self, port: int) -> None:
         """Kill a process like `kill -9`."""

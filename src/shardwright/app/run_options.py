@@ -15,6 +15,7 @@ CONSENTS = frozenset(
         "closes-used-port",
         "databases-hold-keys",
         "deletes-volumes",
+        "discards-writes",
         "disconnects-clients",
         "drops-last-replica",
         "evicts-keys",

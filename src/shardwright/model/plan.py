@@ -22,7 +22,7 @@ from shardwright.model.security_steps import (
     SetUsers,
     UsePassword,
 )
-from shardwright.model.sentinel_steps import ForgetLost, Monitor, TellPassword
+from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, Promote, StopMonitoring, TellPassword
 from shardwright.model.slots import SlotSet
 
 
@@ -242,6 +242,9 @@ Step = (
     | Monitor
     | ForgetLost
     | TellPassword
+    | StopMonitoring
+    | Promote
+    | Detach
 )
 
 
@@ -261,6 +264,7 @@ class Until(StrEnum):
     - `MOVED`: every node sees the targets as owners of the moved slots.
     - `FAILED_OVER`: the new nodes are primaries, and the cluster is whole.
     - `FORGOTTEN`: no node or Sentinel lists the forgotten nodes.
+    - `DETACHED`: the Sentinels watch no primary, and the servers copy none.
     - `EMPTY`: the reset nodes know no other nodes and hold no data.
     - `LOGGED_IN`: new connections confirm which logins work and which do not.
     - `SERVED`: new connections receive the new certificate.
@@ -287,6 +291,7 @@ class Until(StrEnum):
     MOVED = "moved"
     FAILED_OVER = "failed-over"
     FORGOTTEN = "forgotten"
+    DETACHED = "detached"
     EMPTY = "empty"
     READY = "ready"
     HANDED_OVER = "handed-over"

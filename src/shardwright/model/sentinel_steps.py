@@ -36,3 +36,33 @@ class TellPassword:
 
     def __str__(self) -> str:
         return f"let {self.node} log in with the new password"
+
+
+@dataclass(frozen=True, slots=True)
+class StopMonitoring:
+    """Make the Sentinel `node` forget its primary, with all replicas and other Sentinels."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"let {self.node} stop watching"
+
+
+@dataclass(frozen=True, slots=True)
+class Promote:
+    """Make the replica `node` a primary, while no Sentinel watches one."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"make {self.node} the primary"
+
+
+@dataclass(frozen=True, slots=True)
+class Detach:
+    """Take the server `node` out of the deployment. It keeps its data, refuses writes, and disconnects its clients."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"detach {self.node}"

@@ -313,10 +313,10 @@ class SentinelSpec:
     Attributes:
         primary_name: name that clients use to ask Sentinels for the primary.
         count: number of Sentinels.
-        quorum: number of Sentinels that must agree that the primary is down. A majority then elects one to run the
-            failover.
+        quorum: number of Sentinels that must agree that the primary is down.
         down_after: seconds without an answer after which a server counts as down.
         failover_timeout: seconds that a failover may take; the next one of the same primary waits for twice as long.
+        parallel_syncs: number of replicas that switch to a new primary at the same time.
     """
 
     primary_name: str
@@ -324,6 +324,7 @@ class SentinelSpec:
     quorum: int
     down_after: int
     failover_timeout: int
+    parallel_syncs: int = 1
 
 
 @dataclass(frozen=True, slots=True)

@@ -203,6 +203,9 @@ class SentinelSection(Section):
     failover_timeout: Annotated[int, _between(5, 36_000, "failover-timeout-out-of-range", "seconds")] = Field(
         default=15, description="seconds that one failover may take"
     )
+    parallel_syncs: Annotated[int, _between(1, 99, "parallel-syncs-out-of-range", "replicas")] = Field(
+        default=1, description="replicas that switch to a new primary at the same time"
+    )
 
 
 class SidecarSection(Section):

@@ -71,6 +71,7 @@ def section_of(draft: Draft) -> SentinelSpec | None:
         quorum=section.quorum or _majority(section),
         down_after=section.down_after,
         failover_timeout=section.failover_timeout,
+        parallel_syncs=section.parallel_syncs,
     )
 
 
@@ -83,14 +84,9 @@ def _not_yet(draft: Draft, path: tuple[str | int, ...], found: str, wanted: str,
 
 
 def _place(draft: Draft) -> None:
-    """Rejects Kubernetes, and hosts that are leaving."""
+    """Rejects Kubernetes."""
     if draft.on_kubernetes:
         _not_yet(draft, ("platform",), "kubernetes", "hosts", "mode: cluster runs in pods")
-        return
-    for index, host in draft.hosts:
-        if host.leaving:
-            hint = "this version removes no servers from a running deployment"
-            _not_yet(draft, ("hosts", index, "leaving"), f"{host.name} is leaving", "hosts that stay", hint)
 
 
 def _settings(draft: Draft) -> None:
@@ -124,7 +120,7 @@ def _ports(draft: Draft, section: SentinelSection) -> None:
     replicas, servers = draft.number("replicas"), 0
     for index, host in draft.hosts:
         ports = ports_of(draft, host)
-        servers += len(ports)
+        servers += 0 if host.leaving else len(ports)
         if replicas is not None and servers > 1 + replicas:
             hint = "remove the other ports, or raise replicas"
             wanted = f"1 primary + {replicas} replicas = {1 + replicas}"

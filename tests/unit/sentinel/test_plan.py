@@ -99,6 +99,50 @@ def test_without_sentinels_the_server_with_data_is_the_primary() -> None:
     assert steps(plan(wanted(), holding))[0] == "make local:7000 a replica of local:7001"
 
 
+def test_only_the_sentinel_that_names_another_primary_is_repaired() -> None:
+    stray = but(formed(), sentinels={S1: watching(watch(B))})
+    assert steps(plan(wanted(), stray)) == [f"let {S1} stop watching", f"let {S1} watch {A}"]
+
+
+def test_of_two_named_primaries_the_later_failover_counts() -> None:
+    split = but(formed(), servers={B: server(B)}, sentinels={S1: watching(watch(B, epoch=1))})
+    assert f"make {A} a replica of {B}" in steps(plan(wanted(), split))
+
+
+def test_without_a_primary_the_newest_replica_is_promoted_and_not_an_empty_server() -> None:
+    orphans = {
+        seat: server(seat, primary=("10.0.0.9", 6379), primary_link_up=False, histories=("one", ""), offset=offset)
+        for seat, offset in ((B, 10), (C, 20))
+    }
+    made = plan(wanted(), but(fresh(), servers=orphans))
+    assert (steps(made)[0], made.hazards) == (f"make {C} the primary", ())
+
+
+@pytest.mark.parametrize(
+    ("state", "asks"),
+    [
+        (but(fresh(), servers={B: server(B, A), C: server(C)}), True),
+        (but(formed(), servers={C: server(C, writable=True)}), True),
+        (but(formed(), servers={C: server(C, writable=True, keys=0)}), False),
+        (but(formed(), servers={C: server(C)}), False),
+    ],
+)
+def test_writes_of_a_second_primary_are_discarded_only_with_consent(state: State, asks: bool) -> None:
+    assert [(one.code, one.subject) for one in plan(wanted(), state).hazards] == [("discards-writes", C.name)] * asks
+
+
+def test_a_leaving_primary_hands_over_before_it_is_released() -> None:
+    old = Seat("old:6379", "old", leaving=True)
+    made = plan(replace(wanted(), spares=(old,)), but(fresh(), servers={old: server(A, at=("10.0.0.9", 6379))}))
+    assert (steps(made)[0], made.hazards) == (f"make {A} a replica of {old}", ())
+    assert [phase.name for phase in made.phases[3:]] == [
+        "fail over",
+        "settle",
+        "release servers",
+        *["forget lost servers"] * 3,
+    ]
+
+
 STRANGE = replace(watch(), primary=("10.0.0.9", 6379))
 
 
@@ -106,13 +150,19 @@ STRANGE = replace(watch(), primary=("10.0.0.9", 6379))
     ("state", "code", "said"),
     [
         (but(formed(), silences=silent(B)), "nodes-silent", "local:7001"),
-        (but(fresh(), servers={A: server(A), B: server(B)}), "primary-unclear", "local:7000 (5 keys), local:7001"),
-        (but(fresh(), servers={s: server(s, t) for s, t in ((A, B), (B, C), (C, A))}), "primary-unclear", "none is"),
-        (but(fresh(), servers={B: server(B, A), C: server(C)}), "data-in-the-way", "local:7002 holds 5 keys"),
+        (but(fresh(), servers={A: server(A), B: server(B)}), "primary-unclear", "5 keys, offset 1,000"),
+        (
+            but(fresh(), servers={s: server(s, t) for s, t in ((A, B), (B, C), (C, A))}),
+            "primary-unclear",
+            "a replica of",
+        ),
+        (
+            but(formed(B), sentinels={S1: watching(watch(doubts=("failover_in_progress",)))}),
+            "sentinels-unsettled",
+            "failover",
+        ),
         (but(formed(), sentinels={S1: watching(watch(), tilt=True)}), "sentinels-unsettled", "TILT"),
         (but(formed(), sentinels={S1: watching(watch(doubts=("s_down",)))}), "sentinels-unsettled", "s_down"),
-        (but(formed(), sentinels={S1: watching(watch(B))}), "sentinels-unsettled", "several primaries"),
-        (but(formed(), servers={A: server(A, B)}), "sentinels-unsettled", "is a replica of local:7001"),
         (but(formed(), sentinels=dict.fromkeys(SENTINELS, watching(STRANGE))), "primary-foreign", "10.0.0.9:6379"),
         (
             but(formed(), sentinels={S1: watching(watch(), names=frozenset({"cache", "old"}))}),

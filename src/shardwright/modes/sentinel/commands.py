@@ -8,14 +8,14 @@ from shardwright.model.plan import Configure, Replicate, Step
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
-from shardwright.model.sentinel_steps import ForgetLost, Monitor, TellPassword
+from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, Promote, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
-from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.accounts import hash_of
-from shardwright.server.commands import acl_set_user, config_set
+from shardwright.server.commands import acl_set_user, config_set, config_set_all
 from shardwright.server.logins import admit_commands
 from shardwright.spec.model import Security
 
@@ -25,6 +25,13 @@ SAVE_USERS: Command = ("SENTINEL", "FLUSHCONFIG")
 PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-*"))
 """Read-only: the users of a Sentinel, with the hashes of their passwords, and the login that it uses for other
 Sentinels."""
+_PROMOTE: tuple[Command, ...] = (("REPLICAOF", "NO", "ONE"), ("CONFIG", "REWRITE"))
+_DETACH: tuple[Command, ...] = (
+    config_set_all((("min-replicas-to-write", "1"), ("min-replicas-max-lag", "5"), (PRIORITY, "0"))),
+    *_PROMOTE,
+    ("CLIENT", "KILL", "TYPE", "normal"),
+    ("CLIENT", "KILL", "TYPE", "pubsub"),
+)
 
 
 def commands(step: Step, topology: Topology, addresses: Addresses, login: Login | None) -> tuple[Command, ...]:
@@ -53,11 +60,15 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
             options = (word for option in topology.options for word in option)
             return watch, ("SENTINEL", "SET", name, *words, *options)
         case Configure(node=node, setting=option, value=value):
-            if node in topology.sentinels:
-                return (("SENTINEL", "SET", name, option, value),)
-            return (config_set(option, value),)
+            return (
+                ("SENTINEL", "SET", name, option, value) if node in topology.sentinels else config_set(option, value),
+            )
         case ForgetLost():
             return (("SENTINEL", "RESET", name),)
+        case StopMonitoring():
+            return (("SENTINEL", "REMOVE", name),)
+        case Promote() | Detach():
+            return _PROMOTE if isinstance(step, Promote) else _DETACH
         case _:
             raise ValueError(f"a {type(step).__name__} has no fixed commands with Sentinels")
 

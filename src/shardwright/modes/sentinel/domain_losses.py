@@ -13,7 +13,7 @@ from shardwright.modes.sentinel.topology import Topology
 def domain_losses(topology: Topology) -> Iterator[DomainLoss]:
     """For each level at which all servers have a label: whether the deployment survives the loss of any one domain."""
     for level, label, domains in labelled_levels(topology):
-        fatal = {domain: why for domain in domains if (why := _fatal(topology, label, domain))}
+        fatal = {domain: why for domain in domains if (why := fatal_loss(topology, label, domain))}
         if fatal:
             names, reasons = ", ".join(fatal), "; ".join(dict.fromkeys(fatal.values()))
             text = f"the deployment would not survive the loss of {level} {names}: {reasons}"
@@ -23,7 +23,7 @@ def domain_losses(topology: Topology) -> Iterator[DomainLoss]:
             yield DomainLoss(level, True, text)
 
 
-def _fatal(topology: Topology, label: Label, domain: str) -> str:
+def fatal_loss(topology: Topology, label: Label, domain: str) -> str:
     """Why the deployment would not survive the loss of the domain; empty if it would."""
     servers = sum(label(seat) != domain for seat in topology.nodes)
     sentinels = sum(label(seat) != domain for seat in topology.sentinels)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.model.plan import Phase, Until
+from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import ForgetLost
 from shardwright.modes.sentinel.state import Address, State, Watch
 
@@ -20,9 +21,16 @@ def forget_phases(state: State) -> Iterator[Phase]:
     for seat, watch in state.watches.items():
         strange = strangers(state, watch)
         if strange and all(
-            known.lost for at, known in (*watch.replicas.items(), *watch.sentinels.items()) if at in strange
+            known.lost or at in state.departed
+            for at, known in (*watch.replicas.items(), *watch.sentinels.items())
+            if at in strange
         ):
-            yield Phase("forget lost servers", (ForgetLost(seat),), Until.FORGOTTEN, LIMIT)
+            yield forget_phase(seat)
+
+
+def forget_phase(sentinel: Seat) -> Phase:
+    """Make one Sentinel forget all others, and wait until it has found those that take part."""
+    return Phase("forget lost servers", (ForgetLost(sentinel),), Until.FORGOTTEN, LIMIT)
 
 
 def strangers(state: State, watch: Watch) -> set[Address]:

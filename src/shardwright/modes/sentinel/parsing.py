@@ -20,6 +20,8 @@ from shardwright.server.replies import (
 )
 
 _UNKNOWN = "No such master"
+_GOOD = "min_slaves_good_slaves"
+"""The field of INFO with the replicas in step; absent if the primary needs none to accept writes."""
 _WATCHED = re.compile(r"master\d+")
 """Fields of INFO with one primary that a Sentinel watches: ``name=cache,status=ok,address=...``."""
 _WELL = frozenset({"master", "slave", "sentinel"})
@@ -77,6 +79,12 @@ def parse_server(at: Address, replies: Sequence[Reply]) -> ServerView:
         aof_enabled=info.get("aof_enabled") == "1",
         failing=disk_failures(info, settings),
         load=held,
+        histories=(printable(info.get("master_replid", "")), printable(info.get("master_replid2", ""))),
+        forked=number(info, "second_repl_offset"),
+        writable=not replica
+        and (_GOOD not in info or number(info, _GOOD) >= number(settings, "min-replicas-to-write")),
+        unsaved=number(info, "rdb_changes_since_last_save"),
+        saved=number(info, "rdb_last_save_time"),
     )
 
 
@@ -114,18 +122,20 @@ def _watch(replies: Sequence[Reply]) -> Watch:
         doubts=tuple(printable(flag) for flag in flags if flag not in _WELL),
         epoch=number(said, "config-epoch"),
         options=said,
-        replicas=_known(replies[2]),
-        sentinels=_known(replies[4]),
+        replicas=parse_known(replies[2]),
+        sentinels=parse_known(replies[4]),
         no_quorum=printable(replies[3].message) if isinstance(replies[3], ReplyError) else "",
     )
 
 
-def _known(reply: Reply) -> dict[Address, Known]:
+def parse_known(reply: Reply) -> dict[Address, Known]:
     """The replicas or Sentinels in a reply, by address."""
     rows = [_fields(row) for row in reply] if isinstance(reply, list) else []
     return {
         _address(row): Known(
-            lost=not {*row.get("flags", "").split(",")} <= _ANSWERING, priority=number(row, "slave-priority")
+            lost=not {*row.get("flags", "").split(",")} <= _ANSWERING,
+            priority=number(row, "slave-priority"),
+            read=number(row, "info-refresh"),
         )
         for row in rows
     }

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from shardwright.model.plan import Configure, Failover, Phase, Restart, Step
+from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import ForgetLost
+from shardwright.model.sentinel_steps import Detach, ForgetLost, Promote, StopMonitoring
 from shardwright.modes.replication.restart_needs import has_wanted_version
 from shardwright.modes.sentinel.forget_lost import strangers
-from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.state import State, incomplete, unlinked
 from shardwright.modes.sentinel.switchover import is_preferred
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.settings_diff import differing_settings
@@ -25,6 +25,15 @@ def unmet(phase: Phase, topology: Topology, before: State, state: State) -> Mapp
         state: the current state.
     """
     return {step.node: lack for step in phase.steps for lack in _lacks(step, topology, before, state)}
+
+
+def awaited(phase: Phase, topology: Topology, state: State) -> str:
+    """What the whole deployment still lacks before the next phase; empty if nothing, or if that phase provides it."""
+    if phase.until is Until.DETACHED:
+        return ""
+    if phase.until is Until.REPLICATING and len(state.watches) < len(state.sentinels):
+        return unlinked(state)
+    return incomplete(topology, state)
 
 
 def _lacks(step: Step, topology: Topology, before: State, state: State) -> Iterator[str]:
@@ -43,6 +52,16 @@ def _lacks(step: Step, topology: Topology, before: State, state: State) -> Itera
             yield from _not_set(node, name, value, state)
             if temporary and name == PRIORITY and not is_preferred(node, topology, state):
                 yield "is not known to the Sentinels as the next primary yet"
+        case _:
+            yield from _not_released(step, state)
+
+
+def _not_released(step: Step, state: State) -> Iterator[str]:
+    match step:
+        case StopMonitoring(node=node) if node in state.watches:
+            yield "still watches a primary"
+        case Promote(node=node) | Detach(node=node) if node in state.servers and state.servers[node].primary:
+            yield "is still a replica"
         case ForgetLost(node=node):
             watch = state.watches.get(node)
             if watch is not None and strangers(state, watch):

@@ -48,8 +48,8 @@ def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process
     )
     alone = (server, *exporters(spec), *proxies(spec, topology))
     watched = (*alone, sentinel, *exporters(spec, SENTINEL, PORT_DISTANCE))
-    watching = {*topology.sentinels}
-    return {seat: watched if beside(seat, SENTINEL) in watching else alone for seat in topology.nodes}
+    watching = {*topology.all_sentinels}
+    return {seat: watched if beside(seat, SENTINEL) in watching else alone for seat in topology.all_servers}
 
 
 def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:

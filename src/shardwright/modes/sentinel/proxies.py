@@ -26,7 +26,7 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
     """The script that writes the configuration of haproxy, checks it and starts haproxy."""
     assert spec.haproxy is not None
     login = spec.security.sidecar_login
-    places = {seat: home.peers[seat.name] for seat in topology.nodes}
+    places = {seat: home.peers[seat.name] for seat in topology.all_servers}
     watching = {*topology.sentinels}
     values = {
         "cluster": spec.name,

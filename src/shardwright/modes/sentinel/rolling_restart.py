@@ -41,9 +41,10 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     replicas.sort(key=lambda seat: state.servers[seat].primary_link_up)  # first those that have lost their primary
     phases = [_restart(seat, state) for seat in (*sentinels, *replicas)]
     leading = primary
-    if primary in todo:
+    if primary in todo or primary.leaving:
         leading = next_primary(topology, state, primary)
-        phases += [*switchover_phases(topology, state, primary, leading), _restart(primary, state)]
+        phases += switchover_phases(topology, state, primary, leading)
+        phases += [] if primary.leaving else [_restart(primary, state)]
     asked = topology.asked_primary
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)

@@ -30,6 +30,11 @@ class ServerView:
         offset: its replication offset in bytes.
         keys: the number of keys that it has.
         memory: the bytes of memory that it uses.
+        histories: the IDs of its replication streams: the current one, and the one before its last change of role.
+        forked: the offset at which it left the earlier stream.
+        writable: whether it is a primary with as many replicas as `min-replicas-to-write` asks for.
+        unsaved: the number of writes since its last snapshot.
+        saved: when it wrote that snapshot, or started; seconds since 1970.
         product, version, settings, run_id, pid, syncing, aof_enabled, failing, load: see `ObservedServer`.
     """
 
@@ -49,6 +54,20 @@ class ServerView:
     aof_enabled: bool = False
     failing: tuple[str, ...] = ()
     load: ServerLoad = field(default_factory=ServerLoad)
+    histories: tuple[str, str] = ("", "")
+    forked: int = 0
+    writable: bool = False
+    unsaved: int = 0
+    saved: int = 0
+
+    def contains(self, other: ServerView) -> bool:
+        """Whether this server is known to have every write that `other` has."""
+        stream = other.histories[0]
+        if not other.keys or not stream:
+            return not other.keys
+        if stream == self.histories[0]:
+            return self.primary is None or other.offset <= self.offset
+        return stream == self.histories[1] and other.offset < self.forked
 
     @property
     def port(self) -> int:
@@ -63,10 +82,12 @@ class Known:
     Attributes:
         lost: whether the Sentinel gets no answer from it.
         priority: the priority of a replica. The available replica with the lowest value becomes the next primary.
+        read: milliseconds since the Sentinel last read the INFO of a replica.
     """
 
     lost: bool = False
     priority: int = 100
+    read: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +137,7 @@ class SentinelView:
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """All servers and Sentinels at one moment. The last three attributes are empty if nothing is known about them.
+    """All servers and Sentinels at one moment.
 
     Attributes:
         servers: the views of the servers.
@@ -124,6 +145,7 @@ class State:
         silences: why some of them gave no view.
         outdated: servers and Sentinels that need a restart, with the reasons as text.
         refused: settings that a server refused to change live.
+        departed: addresses of servers and Sentinels on leaving hosts that no longer take part.
         memory: available memory in bytes on the hosts of the servers.
     """
 
@@ -133,11 +155,17 @@ class State:
     outdated: Mapping[Seat, tuple[str, ...]] = field(default_factory=dict)
     refused: frozenset[tuple[Seat, str]] = frozenset()
     memory: Mapping[Seat, int] = field(default_factory=dict)
+    departed: frozenset[Address] = frozenset()
 
     @property
     def watches(self) -> dict[Seat, Watch]:
         """What each Sentinel knows about the primary. Leaves out Sentinels that don't watch it."""
         return {seat: view.watch for seat, view in self.sentinels.items() if view.watch is not None}
+
+    @property
+    def staying(self) -> dict[Seat, ServerView]:
+        """The views of the servers whose hosts are not leaving."""
+        return {seat: view for seat, view in self.servers.items() if not seat.leaving}
 
     @property
     def named(self) -> tuple[Address, ...]:
@@ -183,7 +211,7 @@ def incomplete(topology: Topology, state: State) -> str:
 def unlinked(state: State) -> str:
     """The first replica without a full copy, as text; empty if there is none."""
     for seat, server in state.servers.items():
-        if server.primary is not None and not server.primary_link_up:
+        if server.primary is not None and not seat.leaving and not server.primary_link_up:
             return f"{seat} has no whole copy of {state.called(server.primary)} yet"
     return ""
 
@@ -193,15 +221,31 @@ def loading(state: State) -> str:
     return next((f"{seat} is loading its data" for seat, server in state.servers.items() if server.loading), "")
 
 
-def unsettled(state: State) -> str:
+def busy(state: State) -> str:
     """What must end by itself before a plan is possible, such as a failover. As text; empty if there is nothing."""
     if waiting := loading(state):
         return waiting
     for seat, view in state.sentinels.items():
         if view.tilt:
             return f"{seat} is in TILT mode: its clock has jumped"
-        if view.watch is not None and view.watch.doubts:
-            return f"{seat} says {', '.join(view.watch.doubts)} of the primary {state.called(view.watch.primary)}"
+    primaries = {view.at for view in state.servers.values() if view.primary is None}
+    for seat, watch in state.watches.items():
+        if "failover_in_progress" in watch.doubts or (watch.doubts and watch.primary in primaries):
+            return _doubts(seat, watch, state)
+    return ""
+
+
+def _doubts(seat: Seat, watch: Watch, state: State) -> str:
+    return f"{seat} says {', '.join(watch.doubts)} of the primary {state.called(watch.primary)}"
+
+
+def unsettled(state: State) -> str:
+    """Why the Sentinels do not all name one healthy primary; empty if they do, or name none."""
+    if waiting := busy(state):
+        return waiting
+    for seat, watch in state.watches.items():
+        if watch.doubts:
+            return _doubts(seat, watch, state)
     if len(state.named) > 1:
         return f"the Sentinels name several primaries: {', '.join(map(state.called, state.named))}"
     primary = state.primary

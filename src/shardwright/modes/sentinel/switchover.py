@@ -9,6 +9,8 @@ primary. For these, `control.fail_over` pauses writes during the failover.
 
 from __future__ import annotations
 
+import math
+
 from shardwright.engines import engine_of
 from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
@@ -34,8 +36,12 @@ def is_coordinated(view: SentinelView) -> bool:
 
 
 def leading_sentinel(topology: Topology, state: State) -> Seat:
-    """The Sentinel that gets the failover command: if possible, one that can coordinate it."""
-    return min(topology.sentinels, key=lambda seat: not is_coordinated(state.sentinels[seat]))
+    """The Sentinel that gets the failover command: if possible, one that can coordinate it.
+
+    It is the last one, because clients ask that last. In SENTINEL MASTERS, the leader of a failover lists the old
+    primary a second longer than the others.
+    """
+    return min(reversed(topology.sentinels), key=lambda seat: not is_coordinated(state.sentinels[seat]))
 
 
 def next_primary(topology: Topology, state: State, primary: Seat) -> Seat:
@@ -58,7 +64,8 @@ def is_preferred(seat: Seat, topology: Topology, state: State) -> bool:
     if watch is None or state.servers[seat].at not in watch.replicas:
         return False
     at = state.servers[seat].at
-    return all(watch.replicas[at].priority < known.priority for other, known in watch.replicas.items() if other != at)
+    rivals = [known.priority for other, known in watch.replicas.items() if other != at and known.priority]
+    return not watch.replicas[at].lost and 0 < watch.replicas[at].priority < min(rivals, default=math.inf)
 
 
 def switchover_phases(topology: Topology, state: State, primary: Seat, heir: Seat) -> tuple[Phase, ...]:

@@ -52,6 +52,7 @@ class Topology:
         settings: the settings of every server.
         product: ``redis`` or ``valkey``.
         versions: the version range, as text.
+        spares: the servers of hosts that are leaving.
         left_out: servers whose files this run does not write. They keep their current settings.
         asked_primary: the server that the user wants as the primary after this run; None to keep the current one.
     """
@@ -97,6 +98,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
     """
     wanted = spec.sentinel
     assert wanted is not None
+    leaving, seats = tuple(seat for seat in seats if seat.leaving), [seat for seat in seats if not seat.leaving]
     if len(seats) < spec.nodes_wanted:
         raise SpecError(
             [Problem("not-enough-instances", "hosts", str(len(seats)), str(spec.nodes_wanted), "add ports")]
@@ -107,12 +109,13 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         name=spec.name,
         primary_name=wanted.primary_name,
         nodes=tuple(seats),
+        spares=leaving,
         sentinels=tuple(beside(seat, SENTINEL) for seat in _apart(seats, wanted.count)),
         options=(
             ("quorum", str(wanted.quorum)),
             ("down-after-milliseconds", str(wanted.down_after * 1000)),
             ("failover-timeout", str(wanted.failover_timeout * 1000)),
-            ("parallel-syncs", "1"),  # the other replicas continue to serve reads
+            ("parallel-syncs", str(wanted.parallel_syncs)),
         ),
         settings=tuple(sorted({**OWN_DEFAULTS, **given, **persistence_settings(spec)}.items())),
         product=product.value,

@@ -62,13 +62,19 @@ def _agreement(topology: Topology, state: State) -> Iterator[Finding]:
             yield Finding("sentinel-idle", Severity.ERROR, str(seat), f"{seat} does not watch {name}", f"run: {DEPLOY}")
         elif view.watch.doubts:
             text = f"{seat} says {', '.join(view.watch.doubts)} of the primary {state.called(view.watch.primary)}"
-            yield Finding("primary-doubted", Severity.ERROR, str(seat), text, "wait until the failover is over")
+            yield Finding(
+                "primary-doubted",
+                Severity.ERROR,
+                str(seat),
+                text,
+                f"wait until the failover is over; if it stays so: {DEPLOY}",
+            )
     said = {(watch.primary, watch.epoch) for watch in watches.values()}
     if len(said) > 1:
         each = "; ".join(f"{s} names {state.called(w.primary)}, epoch {w.epoch}" for s, w in watches.items())
-        hint = "wait some seconds; if it stays so, a Sentinel is cut off from the others"
+        hint = f"wait some seconds; if it stays so, check the network between them, and run: {DEPLOY}"
         yield Finding("sentinels-disagree", Severity.ERROR, name, each, hint)
-    elif said and len(watches) == len(topology.sentinels):
+    elif said and watches.keys() >= {*topology.sentinels}:
         ((primary, epoch),) = said
         text = f"all {len(watches)} Sentinels name {state.called(primary)} as the primary {name}, epoch {epoch}"
         yield Finding("sentinels-agree", Severity.OK, name, text)
@@ -106,6 +112,9 @@ def _roles(topology: Topology, state: State) -> Iterator[Finding]:
     """The server that the Sentinels name must be a primary, and all others must be its replicas."""
     named = state.primary
     if named is None:
+        if len(state.named) == 1 and not state.silences:
+            text = f"the Sentinels name {state.called(state.named[0])}, which is no server of cluster.yml"
+            yield Finding("role-differs", Severity.ERROR, topology.primary_name, text, f"run: {DEPLOY}")
         return
     at, lost = state.servers[named].at, False
     for seat, view in state.servers.items():
@@ -135,7 +144,10 @@ def _survival(topology: Topology) -> Iterator[Finding]:
 
 def _row(topology: Topology, state: State) -> ShardRow:
     primary = state.primary
-    members = {seat: _member(seat, state.servers.get(seat), state, primary) for seat in topology.nodes}
+    members = {
+        seat: _member(seat, state.servers.get(seat), state, primary)
+        for seat in dict.fromkeys((*topology.nodes, *state.servers))
+    }
     replicas = tuple(row for seat, row in members.items() if seat != primary)
     return ShardRow(topology.primary_name, SlotSet(), members[primary] if primary else None, replicas)
 

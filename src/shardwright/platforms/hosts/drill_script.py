@@ -13,6 +13,7 @@ from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.spec.model import ClusterSpec
+from shardwright.spec.sentinel import PORT_DISTANCE
 
 STRIKE, LIFT = "strike", "lift"
 DONE = {STRIKE: "struck", LIFT: "lifted"}
@@ -31,9 +32,12 @@ def drill_script(verb: str, blueprint: Blueprint, spec: ClusterSpec, target: Dri
     """
     places = endpoints_of(spec)
     zone = target.kind is DrillKind.ZONE
-    victims = [] if zone else [i for i in blueprint.servers if i.seat in target.nodes]
+    processes = blueprint.instances if target.kind is DrillKind.HOST else blueprint.servers
+    victims = [] if zone else [i for i in processes if i.seat in target.nodes]
     mates = sorted({places[seat].host for seat in target.nodes if seat.host != blueprint.host}) if zone else []
     ports = sorted({port for at in places.values() for port in (at.port, at.bus_port, at.tls_port) if port})
+    if spec.sentinel is not None:
+        ports += sorted({at.port + PORT_DISTANCE for at in places.values()})
     values = {
         "SW_NAME": blueprint.cluster,
         "SW_KIND": target.kind.value,

@@ -25,9 +25,9 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import hand_over
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
-from shardwright.modes.sentinel.phase_ends import unmet
+from shardwright.modes.sentinel.phase_ends import awaited, unmet
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
-from shardwright.modes.sentinel.state import State, incomplete
+from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.error_replies import RefusalReason, reason_of
 
@@ -108,7 +108,7 @@ class PhaseRunner:
             lacking = unmet(phase, self.topology, before, state)
             if phase.until is Until.TESTED and not state.silences:
                 lacking = trial.lacks(state.servers, lacking)
-            detail = next((f"{seat} {lack}" for seat, lack in lacking.items()), incomplete(self.topology, state))
+            detail = next((f"{seat} {lack}" for seat, lack in lacking.items()), awaited(phase, self.topology, state))
             if not detail:
                 self._tell(phase, Moment.FINISHED)
                 return
@@ -116,7 +116,7 @@ class PhaseRunner:
             if waited > phase.limit:
                 raise self._timed_out(phase, lacking, detail)
             self._tell(phase, Moment.WAITING, detail)
-            clock.sleep(min(0.1 + waited / 10, 1.0))
+            clock.sleep(min(0.1 + waited / 10, 0.3))
 
     def _timed_out(self, phase: Phase, lacking: Mapping[Seat, str], detail: str) -> ApplyError:
         self._tell(phase, Moment.FAILED, detail)

@@ -21,13 +21,15 @@ from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.restart_needs import RestartNeeds, restart_needs
 from shardwright.modes.sentinel.plan import plan
-from shardwright.modes.sentinel.state import State, incomplete, loading, unlinked, unsettled
+from shardwright.modes.sentinel.state import State, busy, incomplete, loading, unlinked, unsettled
 from shardwright.modes.sentinel.topology import Topology
 
 ROUNDS = 12
 """How many phases more than first planned a run may carry out. After that, it gives up."""
 SETTLE_LIMIT = 90.0
 """Time limit in seconds for servers to start, and for Sentinels to finish a failover."""
+GREETINGS = 4.0
+"""Seconds in which Sentinels greet each other twice."""
 ABSENT_LIMIT = 5.0
 """Time limit in seconds for a start if no server answers and this run does not start any."""
 CONTACT_LIMIT = 30.0
@@ -81,7 +83,7 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
         if context.lock is not None:
             context.lock.require()
         runner.carry_out(made.phases[0], state)
-        state = await_settled(topology, context)
+        state = await_settled(topology, context, repairing=bool(unsettled(state)))
         made = plan(topology, _judged(topology, state, consented, context))
     return Outcome(topology, first, await_contact("replicas", CONTACT_LIMIT, topology, context), known)
 
@@ -91,10 +93,11 @@ def _judged(topology: Topology, state: State, known: RestartNeeds, context: RunC
     return known.add(topology, state) if context.restarts else state
 
 
-def await_settled(topology: Topology, context: RunContext) -> State:
+def await_settled(topology: Topology, context: RunContext, *, repairing: bool = False) -> State:
     """Wait until all servers have started and no failover is going on.
 
-    Returns the last state, even if time runs out.
+    Sentinels that disagree get the time to begin a failover, unless this run is already `repairing` them. Returns the
+    last state, even if time runs out.
     """
     starts = context.rotation is None or context.rotation.writes_files
 
@@ -108,7 +111,8 @@ def await_settled(topology: Topology, context: RunContext) -> State:
     state, left = _wait("answers", starting, topology, context)
     if left or state.silences:
         return state
-    return _wait("answers", lambda state: (unsettled(state), SETTLE_LIMIT), topology, context)[0]
+    patience = 0.0 if repairing else int(dict(topology.options)["down-after-milliseconds"]) / 1000 + GREETINGS
+    return _wait("answers", lambda s: (unsettled(s), patience + SETTLE_LIMIT * bool(busy(s))), topology, context)[0]
 
 
 def await_contact(phase: str, copying: float, topology: Topology, context: RunContext) -> State:

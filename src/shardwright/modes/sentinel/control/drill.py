@@ -1,4 +1,4 @@
-"""`drill`: stop the primary's server while a client writes, start it again, make it the primary again, and verify.
+"""`drill`: break the primary's server, host or zone under a writer, repair it, move the primary back, and verify.
 
 The server is repaired even if the drill fails.
 """
@@ -47,7 +47,7 @@ def drill(topology: Topology, context: RunContext, order: DrillOrder, prove: Pro
 
 
 def _run(topology: Topology, context: RunContext, order: DrillOrder, target: DrillTarget) -> DrillOutcome:
-    name, (primary,) = topology.primary_name, target.nodes
+    name, primary = topology.primary_name, target.nodes[0]
     down_after, limit = _times(topology)
     members = sorted(topology.nodes, key=lambda seat: seat != primary)
     with closing(order.transport()) as transport:

@@ -16,7 +16,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import RELEASE_WRITES, fail_over, hold_writes, step_down
-from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.parsing import parse_known
+from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.replies import Unreadable, number, parse_fields, text_of
@@ -27,6 +28,10 @@ HELD = 3.0
 """Length of one write pause in seconds. The run extends the pause while it needs it."""
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
+MOMENT = 600
+"""Milliseconds after a Sentinel has read a replica. A failover that begins now ends just before it reads it again."""
+MOMENT_LIMIT = 12.0
+"""Seconds to wait for that moment. It comes every 10 s."""
 REPLICATION: Command = ("INFO", "replication")
 
 
@@ -37,6 +42,7 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
     begun.
     """
     sentinel = leading_sentinel(topology, state)
+    _await_moment(sentinel, state.servers[step.node].at, topology, context)
     if is_coordinated(state.sentinels[sentinel]):
         return _failure(_ask(sentinel, fail_over(topology.primary_name, coordinated=True), context))
     started = context.clock.now()
@@ -62,6 +68,23 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
     finally:
         if not begun:
             _ask(step.primary, RELEASE_WRITES, context)
+
+
+def _await_moment(sentinel: Seat, heir: Address, topology: Topology, context: RunContext) -> None:
+    """Wait for the moment at which a failover pauses writes the least, while clients still write.
+
+    Writes continue only when the Sentinel has seen the promotion, and during a failover it looks once a second.
+    """
+    end = context.clock.now() + MOMENT_LIMIT
+    while context.clock.now() < end:
+        answer = _ask(sentinel, ("SENTINEL", "REPLICAS", topology.primary_name), context)
+        known = None if isinstance(answer, Silence) else parse_known(answer[0]).get(heir)
+        if known is None:
+            return
+        if known.read <= MOMENT:
+            context.clock.sleep((MOMENT - known.read) / 1000)
+            return
+        context.clock.sleep(0.2)
 
 
 def _await(done: Callable[[], bool], limit: float, step: Failover, context: RunContext) -> bool:

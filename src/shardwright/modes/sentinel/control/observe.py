@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
+from shardwright.modes.sentinel.leaving import without_departed
 from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sentinel_questions, server_questions
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import Topology
@@ -26,10 +27,10 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
     If one gives no view, the state has a `Silence` for it; nothing is raised.
     """
     servers = dict.fromkeys(
-        topology.nodes,
+        topology.all_servers,
         server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS, *settings])]),
     )
-    sentinels = dict.fromkeys(topology.sentinels, sentinel_questions(topology.primary_name))
+    sentinels = dict.fromkeys(topology.all_sentinels, sentinel_questions(topology.primary_name))
     views: dict[Seat, ServerView] = {}
     watching: dict[Seat, SentinelView] = {}
     silences: dict[Seat, Silence] = {}
@@ -46,4 +47,4 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
                 views[seat] = parse_server(at, answer)
         except (Unreadable, ObservationError) as error:
             silences[seat] = Silence(seat, "unreadable", printable(str(error)))
-    return State(views, watching, silences)
+    return without_departed(topology, State(views, watching, silences))

@@ -100,7 +100,7 @@ def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
     logins = sentinel_passwords.forecast(topology, context)
     context = logins.context
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
-    hazards = setting_hazards(topology, state.servers, lambda _: topology.name)
+    hazards = setting_hazards(topology, state.staying, lambda _: topology.name)
     require_consent(Plan((), (*logins.hazards, *hazards), ""), context.allowed)
 
 

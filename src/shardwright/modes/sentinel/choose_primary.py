@@ -1,0 +1,92 @@
+"""Which server is the primary, also if servers and Sentinels disagree; and what the others lose by copying it. Pure.
+
+Offsets are compared only within one replication stream. Where they prove nothing, the user decides.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+
+from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
+from shardwright.model.wording import count
+from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.topology import Topology
+
+
+def choose_primary(topology: Topology, state: State) -> Seat:
+    """The primary that the Sentinels name. If they name none that is a primary, the servers show it.
+
+    The result is a replica if no primary has data: then the plan promotes it.
+
+    Raises:
+        PlanError: ``primary-foreign``, ``primary-unclear``.
+    """
+    _refuse_foreign(state)
+    servers = {seat: state.servers[seat] for seat in topology.all_servers if seat in state.servers}
+    primaries = [seat for seat, view in servers.items() if view.primary is None]
+    followed = {view.primary for view in servers.values()}
+    found = _named(state, primaries) or [seat for seat in primaries if servers[seat].at in followed]
+    holding = [seat for seat, view in servers.items() if view.keys]
+    asked = topology.asked_primary
+    if asked is not None and asked in (found or holding):
+        return asked
+    newest = [seat for seat in (*primaries, *servers) if all(map(servers[seat].contains, servers.values()))]
+    found = found or [seat for seat in primaries if seat in holding] or newest[:1]
+    if len(found) != 1:
+        lines = "".join(f"\n- {_described(seat, state)}" for seat in found or holding)
+        text = f"neither the Sentinels nor the servers show which one is the primary:{lines}"
+        hint = f"name the one with the right data: shardwright apply {ENVIRONMENT} --primary SERVER"
+        raise PlanError("primary-unclear", text, hint=hint)
+    return found[0]
+
+
+def discarded_writes(state: State, primary: Seat) -> Iterator[Hazard]:
+    """The servers that do not copy `primary`, and may have writes that it lacks.
+
+    A server that the Sentinels know and that refuses writes needs no consent. This is the old primary after each
+    failover, and the Sentinels make it a replica themselves.
+    """
+    leader = state.servers[primary]
+    known = {at for watch in state.watches.values() if watch.primary == leader.at for at in watch.replicas}
+    for seat, view in state.servers.items():
+        if seat == primary or (view.primary == leader.at and leader.primary is None) or leader.contains(view):
+            continue
+        if view.writable or view.at not in known:
+            both = f"{_described(seat, state)}; {_described(primary, state)}"
+            yield Hazard(
+                "discards-writes", seat.name, f"writes that {seat} has and {primary} lacks would be lost: {both}"
+            )
+
+
+def _named(state: State, primaries: Sequence[Seat]) -> list[Seat]:
+    """Of `primaries`, those that Sentinels name after the latest failover; of these, those that most Sentinels name."""
+    epochs = {
+        seat: [w.epoch for w in state.watches.values() if w.primary == state.servers[seat].at] for seat in primaries
+    }
+    ranks = {seat: (max(found), len(found)) for seat, found in epochs.items() if found}
+    return [seat for seat, rank in ranks.items() if rank == max(ranks.values())]
+
+
+def _refuse_foreign(state: State) -> None:
+    """Reject a running primary outside of `cluster.yml`, unless most Sentinels name a server inside."""
+    watches = state.watches.values()
+    running = [watch.primary for watch in watches if not watch.doubts]
+    running += [view.primary for view in state.servers.values() if view.primary and view.primary_link_up]
+    foreign = [at for at in running if state.at(at) is None]
+    if foreign and 2 * sum(state.at(watch.primary) is not None for watch in watches) <= len(watches):
+        text = f"the primary is {state.called(foreign[0])}, which is no server of cluster.yml"
+        hint = "put it back into cluster.yml; or stop these Sentinels, if they belong to another deployment"
+        raise PlanError("primary-foreign", text, hint=hint)
+
+
+def _described(seat: Seat, state: State) -> str:
+    view = state.servers[seat]
+    role = "accepts writes" if view.writable else "is a primary that refuses writes"
+    role = f"is a replica of {state.called(view.primary)}" if view.primary else role
+    since = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(view.saved))
+    writes = f"{count(view.unsaved, 'write')} since {since} UTC"
+    return f"{seat} {role} ({count(view.keys, 'key')}, offset {view.offset:,}, {writes})"

@@ -1,0 +1,212 @@
+"""A deploy to real servers and Sentinels converges from broken states, and after it was killed at any effect."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from tests.kit.fake_cluster.transport import Killed
+from tests.kit.releases import releases
+from tests.kit.sentinels import NEXT, PASSWORD, Machine, machine_in
+from tests.kit.writer import writing
+
+from shardwright.errors import PlanError
+from shardwright.model.seat import Seat
+from shardwright.ports import Answer, Command, Transport
+
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(400)]
+both = releases("valkey-9.1", "redis-7.0")
+
+
+@pytest.fixture
+def machine(tmp_path: Path, binary: Path) -> Iterator[Machine]:
+    with machine_in(tmp_path, binary) as made:
+        made.start()
+        yield made
+
+
+def form(machine: Machine) -> None:
+    machine.deploy()
+    with machine.at(machine.primary()).client() as primary:
+        primary.set("kept", "yes")
+        assert primary.wait(2, 4000) == 2
+
+
+def assert_whole(machine: Machine) -> None:
+    """Judged by what each server and Sentinel tells redis-py."""
+    primary = machine.primary()
+    for port in machine.ports:
+        role = machine.at(port).role()
+        assert role[0] == "master" if port == primary else role[:4] == ["slave", machine.address, primary, "connected"]
+        assert machine.at(port).get("kept") == "yes"
+        assert machine.at(port).config_get("replica-priority") == {"replica-priority": "100"}
+        said = machine.at(port + 20_000).sentinel_master("cache")
+        assert (said["port"], said["num-slaves"], said["num-other-sentinels"]) == (primary, 2, 2)
+    assert machine.planned() == ""
+
+
+@releases("valkey-9.1")
+def test_a_deadlock_without_a_primary_is_ended(machine: Machine) -> None:
+    form(machine)
+    for port in machine.ports:
+        machine.at(port).config_set("replica-priority", 0)  # so the Sentinels can't end it
+    machine.at(machine.primary()).replicaof("127.0.0.1", machine.ports[-1] + 1)
+    assert " the primary\n" in machine.deploy()["steps"]
+    assert_whole(machine)
+
+
+@pytest.mark.long
+@both
+def test_a_sentinel_that_names_another_primary_is_corrected(machine: Machine) -> None:
+    form(machine)
+    stray = machine.at(machine.sentinel_ports[1])
+    stray.sentinel_remove("cache")
+    stray.sentinel_monitor("cache", "127.0.0.1", machine.ports[2], 2)
+    stray.sentinel_set("cache", "auth-pass", PASSWORD)
+    assert machine.deploy()["steps"].count("stop watching") == 1
+    assert machine.primary() == machine.ports[0]
+    assert_whole(machine)
+
+
+@releases("valkey-9.1")
+def test_of_two_writable_servers_the_user_names_one(machine: Machine) -> None:
+    first, second, _ = machine.ports
+    for port, word in ((first, "no"), (second, "yes")):
+        machine.at(port).config_set("min-replicas-to-write", 0)
+        machine.at(port).set("kept", word)
+    with pytest.raises(PlanError, match=rf"here:{second} accepts writes \(1 key, offset \d+, 1 write since"):
+        machine.deploy()
+    with pytest.raises(PlanError, match=f"discards-writes: writes that here:{first} has"):
+        machine.deploy(f"here:{second}")
+    assert machine.at(first).get("kept") == "no"
+    machine.deploy(f"here:{second}", ["discards-writes", "refuses-writes"])
+    assert_whole(machine)
+
+
+@pytest.mark.long
+@both
+def test_all_restart_with_new_addresses(machine: Machine) -> None:
+    form(machine)
+    for port in [*machine.running]:
+        machine.kill(port)
+    machine.address = "127.0.0.2"
+    machine.start()
+    machine.deploy(allowed=["discards-writes"])
+    assert_whole(machine)
+
+
+def let_primary_leave(machine: Machine) -> None:
+    form(machine)
+    old, *others = machine.ports
+    machine.ports = [*others, others[-1] + 1]
+    machine.hosts = f', {{name: old, address: 127.0.0.1, connect: "@local", ports: [{old}], leaving: true}}'
+    machine.start()
+
+
+@pytest.mark.long
+@both
+def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) -> None:
+    old = machine.at(machine.ports[0])
+    let_primary_leave(machine)
+    with writing(machine.sentinel_ports, PASSWORD, name="cache") as told:
+        machine.deploy()
+    assert machine.at(machine.primary()).mget([*told.acknowledged]) == [*told.acknowledged.values()]
+    assert_whole(machine)
+    assert old.get("kept") == "yes"
+    with pytest.raises(Exception, match="NOREPLICAS"):
+        old.set("kept", "no")
+
+
+@dataclass
+class Dying:
+    """A transport whose run dies at `moment`: 0 is before the first effect, 1 after it, 2 before the second.
+
+    An effect is a batch of commands that changes one server or Sentinel. A dead run sends nothing, even to clean up.
+    """
+
+    inner: Transport
+    moment: int
+    passed: list[Seat]
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self.inner, name)
+
+    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
+        answers = {}
+        for seat, batch in requests.items():
+            effect = [seat] if any(CHANGING & {*command[:2]} and command[0] != "SET" for command in batch) else []
+            self._reach(effect)
+            answers |= self.inner.ask({seat: batch}, timeout=timeout)
+            self._reach(effect)
+        return answers
+
+    def _reach(self, effect: list[Seat]) -> None:
+        self.passed += effect
+        if len(self.passed) > self.moment:
+            raise Killed
+
+
+CHANGING = {"REPLICAOF", "MONITOR", "SET", "SETUSER", "RESET", "REMOVE", "FAILOVER", "PAUSE", "UNPAUSE"}
+
+
+def hold_a_key(machine: Machine) -> None:
+    with machine.at(machine.ports[1]) as server:
+        server.config_set("min-replicas-to-write", 0)
+        server.set("kept", "yes")
+        server.config_set("min-replicas-to-write", 1)
+
+
+def change_password(machine: Machine) -> None:
+    form(machine)
+    machine.security, machine.password = "{password: {env: NEXT}, retired: {env: PASSWORD}}", NEXT
+
+
+def kill_and_finish(machine: Machine, moment: int) -> bool:
+    """Kill one deploy, and check that the next one finishes. Returns False if the first ended before `moment`."""
+    passed: list[Seat] = []
+    machine.wrap = lambda transport: Dying(transport, moment, passed)
+    with suppress(Killed):
+        machine.deploy()
+    machine.wrap = lambda transport: transport
+    machine.deploy()
+    assert_whole(machine)
+    return len(passed) > moment
+
+
+def kill_at(moments: Sequence[int], prepare: Callable[[Machine], None], directory: Path, binary: Path) -> list[bool]:
+    """One deployment for each moment, side by side: most of their time is spent waiting."""
+
+    def one(moment: int) -> bool:
+        (directory / str(moment)).mkdir()
+        with machine_in(directory / str(moment), binary) as machine:
+            machine.more = machine.more.replace("down_after: 2", "down_after: 10")
+            machine.start()
+            prepare(machine)
+            return kill_and_finish(machine, moment)
+
+    with ThreadPoolExecutor(len(moments)) as pool:
+        return [*pool.map(one, moments)]
+
+
+@releases("valkey-9.1")
+def test_three_killed_deploys_are_finished(tmp_path: Path, binary: Path) -> None:
+    assert all(kill_at(random.Random(7).sample(range(10), 3), hold_a_key, tmp_path, binary))
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1500)
+@both
+@pytest.mark.parametrize("prepare", [hold_a_key, let_primary_leave, change_password])
+def test_a_deploy_that_is_killed_before_or_after_any_effect_is_finished(
+    prepare: Callable[[Machine], None], tmp_path: Path, binary: Path
+) -> None:
+    killed: list[bool] = []
+    while all(killed):
+        killed += kill_at(range(len(killed), len(killed) + 7), prepare, tmp_path, binary)
+    print(f"\nkilled at {sum(killed)} moments")
+    assert sum(killed) >= 10
