@@ -250,7 +250,7 @@ def test_ansible_replaces_the_host_of_the_primary(lab: Lab, made: Deployment) ->
     made.write_everywhere("moved")
     added = row(new).replace(f"zone: {new.zone}", f"zone: {old.zone}")
     made.write(text.replace(row(old), f"{row(old, ', leaving: true')}\n{added}"))
-    played = made.play("-e", '{"shardwright_allow": ["disconnects-clients"]}', timeout=600)
+    played = made.play("-e", '{"cluster_allow": ["disconnects-clients"]}', timeout=600)
     assert played.code == 0, played
     removed = made.run("remove", "--limit", old.name, "--data", "allow=stops-servers")
     assert removed.code == 0, removed

@@ -102,8 +102,8 @@ def main(ports: str, password: str, host: str, ca: str = "", name: str = "") -> 
                 told.misread.append(earlier)
         except Exception as error:  # redis-py itself fails at an ASK to a node that it does not know
             told.failed.append(f"{key}: {error!r}")
-            time.sleep(0.005 if name else 0)
         number += 1
+        time.sleep(0.005 if name else 0)
     print(json.dumps(vars(told)))
 
 

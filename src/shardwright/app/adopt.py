@@ -8,13 +8,15 @@ them.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.adapters.announced_addresses import AnnouncedAddresses
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.app.adopt_sentinels import first_sentinel_plan, sentinel_spec
 from shardwright.app.adopted_spec import AdoptedSpec, adopted_spec, first_plan
 from shardwright.errors import PlanError, Problem, SpecError
 from shardwright.model.login import Login
@@ -22,6 +24,7 @@ from shardwright.model.plan import Plan
 from shardwright.model.secret import Secret
 from shardwright.model.wording import count
 from shardwright.modes.cluster.control.discover import discover
+from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec, Domain
@@ -73,7 +76,8 @@ class AdoptResult:
 
     files: tuple[Path, Path]
     adoption: AdoptedSpec
-    plan: Plan
+    plan: Plan | None
+    """None for a standalone server: its new hosts do not run yet."""
 
 
 def adopt_environment(
@@ -82,7 +86,7 @@ def adopt_environment(
     """Write `directory`/`name` for the cluster of the node at `address`. Change nothing else.
 
     Args:
-        address: ``HOST:PORT`` of any member.
+        address: ``HOST:PORT`` of any cluster node, of a Sentinel, or of a standalone server.
         directory: the directory of all environments: ``inventories``.
         name: name of the environment and of the cluster.
         source: where the cluster's password is.
@@ -97,18 +101,28 @@ def adopt_environment(
     door = _door(address)
     refuse_existing(directory, name, force=force)
     password = source.read(env)
-    places = AnnouncedAddresses()
-    transport = RespTransport(places, Login(password, "") if password else None)
-    try:
-        found = discover(transport, RealClock(), places.seat_at(*door, 0), places.seat_at, password)
-    finally:
-        transport.close()
-    adoption = adopted_spec(name, found.observation, password=password, unlike=found.unlike)
+    adoption, planner = _look(door, name, password)
     home = directory / name
     text = adopted_text(adoption.spec, source.section(), address)
-    spec = loaded(text, home, env)
-    plan = first_plan(spec, found.observation)
+    plan = planner(loaded(text, home, env))
     return AdoptResult(write_pair(home, text), adoption, plan)
+
+
+def _look(
+    door: tuple[str, int], name: str, password: Secret | None
+) -> tuple[AdoptedSpec, Callable[[ClusterSpec], Plan | None]]:
+    """Return the spec for whatever runs at `door`, and a function that makes the first plan for it."""
+    places = AnnouncedAddresses()
+    first = places.seat_at(*door, 0)
+    # With the user's name, a Sentinel that has no password accepts the login, too.
+    with closing(RespTransport(places, Login(password) if password else None)) as transport:
+        state = discover_sentinels(transport, first, places.seat_at)
+    if state is not None:
+        return sentinel_spec(name, state, password), first_sentinel_plan if state.sentinels else lambda _: None
+    with closing(RespTransport(places, Login(password, "") if password else None)) as transport:
+        found = discover(transport, RealClock(), first, places.seat_at, password)
+    adoption = adopted_spec(name, found.observation, password=password, unlike=found.unlike)
+    return adoption, lambda spec: first_plan(spec, found.observation)
 
 
 def loaded(text: str, home: Path, env: Mapping[str, str]) -> ClusterSpec:
@@ -135,15 +149,27 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
     spec = adopted.adoption.spec
     said = [f"{f.severity}: {f.message} [{f.code}]\n  hint: {f.hint}" for f in adopted.adoption.findings]
     said += [f"wrote {path}" for path in adopted.files]
+    if adopted.plan is None:
+        new = ",".join(host.name for host in spec.hosts[:-1])
+        said.append(
+            f"nothing was changed; write the addresses of the hosts {new} into cluster.yml: they get replicas and Sentinels"
+        )
+        return [*said, f"next: shardwright deploy {adopted.files[0]} --limit {new}"]
+    replicas = count(spec.replicas, "replica")
+    shape = (
+        f"1 primary, {replicas}, {spec.sentinel.count} Sentinels"
+        if spec.sentinel
+        else f"{count(spec.shards, 'shard')} with {replicas} each"
+    )
     said.append(
-        f"{spec.name}: {count(spec.shards, 'shard')} with {count(spec.replicas, 'replica')} each, "
-        f"{count(len(spec.hosts), 'host')}, {spec.engine.product.value} {spec.engine.version}"
+        f"{spec.name}: {shape}, {count(len(spec.hosts), 'host')}, {spec.engine.product.value} {spec.engine.version}"
     )
     if adopted.plan.empty:
         said.append("nothing was changed, and the first plan is empty")
     else:
         said.append(f"nothing was changed; the first apply would do {len(adopted.plan.steps)} things:")
         said += [f"  {step}" for step in adopted.plan.steps[:12]]
+        said += [f"it needs your consent: {hazard.message} [{hazard.code}]" for hazard in adopted.plan.hazards]
     if spec.spread is Domain.HOST:
         said.append("add zones to the hosts if they have some; then write  spread: zone")
     said.append(f"next: shardwright verify {adopted.files[0]}")

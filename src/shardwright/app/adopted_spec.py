@@ -10,7 +10,7 @@ settings that differ between nodes, or two members of a shard on one host.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
@@ -22,14 +22,16 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.adopt_refusals import members_of, refusals
-from shardwright.modes.cluster.adopt_settings import AdoptedSettings, adopted_settings
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Observation
+from shardwright.modes.cluster.placement import OWN_DEFAULTS
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.reshard import TOLERANCE
 from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.replication.adopt_settings import AdoptedSettings, adopted_settings
 from shardwright.platforms.hosts.seats import endpoints_of
+from shardwright.server.running_settings import ServerFacts
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security
 
 
@@ -60,14 +62,13 @@ def adopted_spec(
     if found:
         raise merged(found, subject="preconditions of an adoption")
     teams = members_of(state)
-    settings = adopted_settings(list(state.nodes.values()))
+    settings = adopted_settings(state.views, OWN_DEFAULTS)
     spec = _spec(name, state, teams, settings, password)
     notes = [
         *settings.findings,
         *_slots(spec, with_seats(spec, seen)),
         *_placement(spec, teams),
-        *_access(spec, unlike),
-        *_hosts_are_not_ours(spec),
+        *access_findings(spec, unlike),
     ]
     order = list(Severity)[::-1]
     return AdoptedSpec(spec, tuple(sorted(notes, key=lambda finding: order.index(finding.severity))))
@@ -81,7 +82,7 @@ def _spec(
     loopback = all(ip_address(h.address).is_loopback for h in hosts)
     return ClusterSpec(
         name=name,
-        engine=_engine(nodes),
+        engine=adopted_engine([node.view for node in nodes]),
         shards=len(teams),
         replicas=len(teams[0]) - 1,
         hosts=hosts,
@@ -133,11 +134,11 @@ def _hosts(state: ClusterState) -> tuple[HostSpec, ...]:
     )
 
 
-def _engine(nodes: list[NodeState]) -> EngineChoice:
+def adopted_engine(views: Sequence[ServerFacts]) -> EngineChoice:
     """Allow all versions from the lowest series that runs to the highest one."""
-    series = sorted({Version.parse(node.view.version).series for node in nodes})
+    series = sorted({Version.parse(view.version).series for view in views})
     (low, minor), (high, last) = series[0], series[-1]
-    return EngineChoice(Product(nodes[0].view.product), f">={low}.{minor},<{high}.{last + 1}")
+    return EngineChoice(Product(views[0].product), f">={low}.{minor},<{high}.{last + 1}")
 
 
 def _spread(hosts: tuple[HostSpec, ...], teams: list[list[NodeState]]) -> Domain:
@@ -188,7 +189,8 @@ def _placement(spec: ClusterSpec, teams: list[list[NodeState]]) -> Iterator[Find
         )
 
 
-def _access(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Finding]:
+def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Finding]:
+    """Who can log in to the adopted servers, and who manages their hosts. For `unlike`, see `adopted_spec`."""
     if spec.security.open:
         yield Finding(
             "adopt-open",
@@ -207,9 +209,6 @@ def _access(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Finding]:
             f"{len(unlike)} nodes have another password for replication (masterauth) than the one given: {where}",
             "CONFIG SET masterauth to the cluster's password on these nodes, or a failover will cut them off",
         )
-
-
-def _hosts_are_not_ours(spec: ClusterSpec) -> Iterator[Finding]:
     yield Finding(
         "adopt-hosts-not-managed",
         Severity.INFO,

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import asdict
 from ipaddress import ip_address
 
-from shardwright.spec.model import ClusterSpec, HostSpec, Persistence
+from shardwright.spec.model import ClusterSpec, HostSpec, Mode, Persistence
 from shardwright.spec.names import LOCAL
 from shardwright.spec.scaffold import scalar
 
@@ -78,9 +79,11 @@ def _head(spec: ClusterSpec, door: str) -> list[str]:
         f"# Adopted from the running cluster at {door}; shardwright explain spec  describes every field.",
         f"name: {scalar(spec.name)}",
         f"engine: {engine}",
-        f"shards: {spec.shards}",
-        f"replicas: {spec.replicas} # of each shard",
     ]
+    if spec.mode is Mode.SENTINEL:
+        options = [f"sentinel: {_flow(asdict(spec.sentinel))}"] if spec.sentinel else []
+        return [*lines, "mode: sentinel", f"replicas: {spec.replicas}", *options]
+    lines += [f"shards: {spec.shards}", f"replicas: {spec.replicas} # of each shard"]
     return [*lines, f"bus_offset: {spec.bus_offset}"] if spec.bus_offset != 10_000 else lines
 
 

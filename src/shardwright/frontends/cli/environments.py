@@ -65,7 +65,7 @@ def adopt(
 ) -> None:
     """Write a cluster.yml for a running cluster. Change nothing on its servers.
 
-    Name any of its servers, or the labels of its pods on Kubernetes.
+    Name any of its nodes, a Sentinel, a standalone server, or the labels of its pods on Kubernetes.
     """
     from shardwright.app.adopt import PasswordSource, adopt_environment, adoption_text
 

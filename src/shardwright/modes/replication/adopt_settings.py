@@ -7,13 +7,12 @@ that every plan compares anyway. Others are left out, so that a value of some no
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
 from shardwright.model.report import Finding, Severity
-from shardwright.modes.cluster.placement import OWN_DEFAULTS
-from shardwright.modes.cluster.state import NodeState
-from shardwright.server.running_settings import FORMED, undeclared
+from shardwright.model.seat import Seat
+from shardwright.server.running_settings import FORMED, ServerFacts, undeclared
 from shardwright.spec.model import Persistence
 
 _KEPT = ("appendonly", "appendfsync", "save")
@@ -28,16 +27,16 @@ class AdoptedSettings:
     findings: tuple[Finding, ...]
 
 
-def adopted_settings(nodes: Sequence[NodeState]) -> AdoptedSettings:
-    """Read the settings of `nodes`, which must not be empty."""
-    changed = {directive.name for node in nodes for directive, _ in undeclared(node.view)}
+def adopted_settings(views: Mapping[Seat, ServerFacts], own: Collection[str]) -> AdoptedSettings:
+    """Read the settings of one server or more. `own` names those for which the mode has its own defaults."""
+    changed = {directive.name for view in views.values() for directive, _ in undeclared(view)}
     written: dict[str, str] = {}
     findings: list[Finding] = []
-    for name in sorted({*changed, *_KEPT, *OWN_DEFAULTS}):
-        values = _values(name, nodes)
+    for name in sorted({*changed, *_KEPT, *own}):
+        values = _values(name, views)
         value = max(values, key=lambda v: (len(values[v]), v))
         uniform = len(values) == 1
-        if uniform or name in FORMED or name in _KEPT or name in OWN_DEFAULTS:
+        if uniform or name in FORMED or name in _KEPT or name in own:
             written[name] = value
         if not uniform:
             findings.append(_differing(name, values, written.get(name)))
@@ -46,15 +45,15 @@ def adopted_settings(nodes: Sequence[NodeState]) -> AdoptedSettings:
         fsync=written.pop("appendfsync"),
         save=tuple(_points(written.pop("save"))),
     )
-    findings += _users(nodes)
+    findings += _users(views)
     return AdoptedSettings(tuple(sorted(written.items())), kept, tuple(findings))
 
 
-def _values(name: str, nodes: Sequence[NodeState]) -> dict[str, list[str]]:
+def _values(name: str, views: Mapping[Seat, ServerFacts]) -> dict[str, list[str]]:
     """The nodes that have each value."""
     found: dict[str, list[str]] = {}
-    for node in nodes:
-        found.setdefault(node.view.settings.get(name, ""), []).append(str(node.seat))
+    for seat, view in views.items():
+        found.setdefault(view.settings.get(name, ""), []).append(str(seat))
     return found
 
 
@@ -74,8 +73,8 @@ def _points(save: str) -> Iterator[tuple[int, int]]:
     yield from zip(words[::2], words[1::2], strict=False)
 
 
-def _users(nodes: Sequence[NodeState]) -> Iterator[Finding]:
-    files = Counter(node.view.settings.get("aclfile", "") for node in nodes)
+def _users(views: Mapping[Seat, ServerFacts]) -> Iterator[Finding]:
+    files = Counter(view.settings.get("aclfile", "") for view in views.values())
     if any(files):
         yield Finding(
             "adopt-users",
