@@ -258,7 +258,7 @@ def test_a_password_from_a_file_and_replicas_with_another_one(tmp_path: Path) ->
         assert spec.security.password.reveal() == PASSWORD
 
 
-def test_a_silent_port_is_refused_and_a_standalone_server_gets_new_hosts(tmp_path: Path) -> None:
+def test_a_silent_port_and_a_server_without_cluster_mode_are_refused(tmp_path: Path) -> None:
     words = ["--name", "taken", "--directory", str(tmp_path)]
     done = CliRunner().invoke(main, ["adopt", "127.0.0.1:1", *words])
     assert (done.exit_code, "[adopt-no-view]" in done.output) == (3, True), done.output
@@ -268,4 +268,4 @@ def test_a_silent_port_is_refused_and_a_standalone_server_gets_new_hosts(tmp_pat
     assert (done.exit_code, "[adopt-pods]" in done.output) == (2, True), done.output
     with lab(tmp_path / "s", 6, settings={"cluster-enabled": "no"}) as made:
         done = CliRunner().invoke(main, ["adopt", f"127.0.0.1:{made.ports[0]}", *words])
-        assert (done.exit_code, "--limit new1,new2,new3" in done.output) == (0, True), done.output
+        assert (done.exit_code, "standalone server on loopback" in done.output) == (4, True), done.output

@@ -104,7 +104,7 @@ def let_primary_leave(machine: Machine) -> None:
     form(machine)
     old, *others = machine.ports
     machine.ports = [*others, others[-1] + 1]
-    machine.hosts = f', {{name: old, address: 127.0.0.1, connect: "@local", ports: [{old}], leaving: true}}'
+    machine.leaving = (old,)
     machine.start()
 
 

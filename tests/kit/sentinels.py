@@ -7,7 +7,7 @@ import subprocess
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 
@@ -40,7 +40,7 @@ name: ha
 mode: sentinel
 engine: {{product: {product}}}
 spread: none
-hosts: [{{name: here, address: {address}, connect: "@local", ports: {ports}}}{hosts}]
+hosts: [{{name: here, address: {address}, connect: "@local", ports: {ports}}}]
 security: {security}
 {more}
 """
@@ -48,8 +48,10 @@ OPTIONS = "sentinel: {primary_name: cache, down_after: 2, failover_timeout: 5}"
 
 
 @cache
-def _environment(directory: Path, text: str) -> Environment:
+def _environment(directory: Path, text: str, leaving: tuple[int, ...]) -> Environment:
     spec, _ = loads(text, env={"PASSWORD": PASSWORD, "NEXT": NEXT, **WORDS})
+    if leaving:  # a cluster.yml can't have two hosts with one address
+        spec = replace(spec, hosts=(*spec.hosts, replace(spec.hosts[0], name="old", ports=leaving, leaving=True)))
     return Environment(directory / "cluster.yml", spec)
 
 
@@ -67,7 +69,7 @@ class Machine:
 
     Processes may rewrite their files.
 
-    You can change `binary`, `address`, `ports`, `security`, `hosts` (further ones, each after a comma) and `more`
+    You can change `binary`, `address`, `ports`, `security`, `leaving` (ports of a host that leaves) and `more`
     (further lines of `cluster.yml`). The next start uses the new values. The test itself logs in with `user` and
     `password`. `wrap` gets each transport of a run.
     """
@@ -75,7 +77,8 @@ class Machine:
     def __init__(self, directory: Path, binary: Path, ports: Collection[int], more: str = OPTIONS) -> None:
         self.directory, self.binary, self.ports, self.more = directory, binary, [*ports], more
         self.security, self.password = "{password: {env: PASSWORD}}", PASSWORD
-        self.address, self.hosts, self.user = "127.0.0.1", "", "default"
+        self.address, self.user = "127.0.0.1", "default"
+        self.leaving: tuple[int, ...] = ()
         self.wrap: Callable[[Transport], Transport] = lambda transport: transport
         self.running: dict[int, Running] = {}
 
@@ -86,12 +89,11 @@ class Machine:
         text = SPEC.format(
             product=product,
             address=self.address,
-            hosts=self.hosts,
             ports=self.ports,
             security=self.security,
             more=self.more,
         )
-        return _environment(self.directory, text)
+        return _environment(self.directory, text, self.leaving)
 
     def start(self) -> None:
         """Start all processes that do not run, and wait until they listen."""

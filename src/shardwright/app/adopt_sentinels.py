@@ -51,7 +51,7 @@ def sentinel_spec(name: str, state: State, password: Secret | None) -> AdoptedSp
         settings=settings.settings,
         persistence=settings.persistence,
         security=Security(password, open=password is None and not local),
-        spread=Domain.HOST if servers == len(hosts) and not local else Domain.NONE,
+        spread=Domain.HOST if servers == len(hosts) else Domain.NONE,
         sentinel=_options(state) if state.sentinels else None,
     )
     return AdoptedSpec(spec, (*settings.findings, *(access_findings(spec, ()) if state.sentinels else ())))
@@ -95,12 +95,14 @@ def _hosts(state: State) -> tuple[HostSpec, ...]:
 
 
 def _with_new_hosts(state: State) -> tuple[HostSpec, ...]:
-    """The new hosts have example addresses; on this machine, the next ports."""
+    """The new hosts have example addresses."""
     ((address, port),) = (view.at for view in state.servers.values())
     ip = ip_address(address)
+    if ip.is_loopback:
+        text = f"{host_port(address, port)} is a standalone server on loopback; wanted an address that new hosts reach"
+        raise PlanError("adopt-layout", text, hint="name it by its address in your network")
     example = "192.0.2." if ip.version == 4 else "2001:db8::"
-    places = [(address, port + n) if ip.is_loopback else (f"{example}{n}", port) for n in (1, 2, 3)]
-    new = (HostSpec(f"new{n}", at, (own,)) for n, (at, own) in enumerate(places, 1))
+    new = (HostSpec(f"new{n}", f"{example}{n}", (port,)) for n in (1, 2, 3))
     return (*new, HostSpec("old", address, (port,)))
 
 

@@ -31,7 +31,8 @@ from shardwright.modes.sentinel.topology import PRIORITY, Topology
 
 COPY_LIMIT = 3600.0
 """Time limit in seconds for a full copy to the replicas."""
-LIMIT = 30.0
+LIMIT = 60.0
+"""Time limit in seconds for other phases. It outlasts one TILT of a Sentinel, which takes 30 s."""
 
 
 def plan(topology: Topology, state: State) -> Plan:

@@ -15,7 +15,7 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import RELEASE_WRITES, fail_over, hold_writes, step_down
+from shardwright.modes.sentinel.commands import RELEASE_WRITES, REPORT_OFFSET, fail_over, hold_writes, step_down
 from shardwright.modes.sentinel.parsing import parse_known
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
@@ -38,13 +38,12 @@ REPLICATION: Command = ("INFO", "replication")
 def hand_over(step: Failover, topology: Topology, state: State, context: RunContext) -> str:
     """Make the Sentinels replace the primary with `step.node`. Returns why it failed; empty if it worked.
 
-    Returns when the new primary accepts writes. If the Sentinels coordinate the failover, it returns when that has
-    begun.
+    Returns when the new primary accepts writes. If the Sentinels coordinate the failover, it may return earlier.
     """
     sentinel = leading_sentinel(topology, state)
     _await_moment(sentinel, state.servers[step.node].at, topology, context)
     if is_coordinated(state.sentinels[sentinel]):
-        return _failure(_ask(sentinel, fail_over(topology.primary_name, coordinated=True), context))
+        return _coordinated(sentinel, step.node, topology, context)
     started = context.clock.now()
     begun = False
     try:
@@ -68,6 +67,16 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
     finally:
         if not begun:
             _ask(step.primary, RELEASE_WRITES, context)
+
+
+def _coordinated(sentinel: Seat, heir: Seat, topology: Topology, context: RunContext) -> str:
+    """The primary pauses writes until `heir` reports that it has all. Unless asked, it reports only once a second."""
+    refused = _failure(_ask(sentinel, fail_over(topology.primary_name, coordinated=True), context))
+    end = context.clock.now() + CATCH_UP
+    while not refused and context.clock.now() < end and _role(heir, context) == "slave":
+        context.transport.ask({heir: REPORT_OFFSET}, timeout=TIMEOUT)
+        context.clock.sleep(0.01)
+    return refused
 
 
 def _await_moment(sentinel: Seat, heir: Address, topology: Topology, context: RunContext) -> None:
