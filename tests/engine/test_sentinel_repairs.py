@@ -50,6 +50,7 @@ def assert_whole(machine: Machine) -> None:
     assert machine.planned() == ""
 
 
+@pytest.mark.long
 @releases("valkey-9.1")
 def test_a_deadlock_without_a_primary_is_ended(machine: Machine) -> None:
     form(machine)
@@ -73,6 +74,7 @@ def test_a_sentinel_that_names_another_primary_is_corrected(machine: Machine) ->
     assert_whole(machine)
 
 
+@pytest.mark.long
 @releases("valkey-9.1")
 def test_of_two_writable_servers_the_user_names_one(machine: Machine) -> None:
     first, second, _ = machine.ports

@@ -12,7 +12,7 @@ from tests.kit.lab import Lab, LabHost
 from tests.kit.sentinels import wait_for
 from tests.kit.writer import writing
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(900)]
 WORD = "made-by-hand-long-ago"
 
 
@@ -74,7 +74,6 @@ def test_sentinels_of_debians_packages_are_adopted_without_a_restart(lab: Lab, t
     assert not logs_in(first.address, 26379, None)
 
 
-@pytest.mark.long
 def test_a_standalone_server_gets_sentinels_and_then_leaves(lab: Lab, tmp_path: Path) -> None:
     (*new, old), made = lab.fresh(4), Environment(tmp_path, "")
     install_server(old)

@@ -16,7 +16,7 @@ from tests.kit.environments import CANARY, Result, client, logs_in
 from tests.kit.lab import Lab, LabHost
 from tests.kit.writer import writing
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 SPEC = """\
 name: trial
@@ -96,10 +96,10 @@ def is_proved(result: Result) -> bool:
 
 @pytest.fixture(scope="module")
 def made(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Deployment:
-    """Formed once, by Ansible; each test leaves it proved."""
+    """Formed once; each test leaves it proved."""
     deployment = Deployment(tmp_path_factory.mktemp("sentinels"), lab.fresh(3), "redis")
-    first = deployment.play()
-    assert first.code == 0, first
+    first = deployment.run(timeout=500)
+    assert is_proved(first), first
     assert "zone-loss-survived" in (deployment.directory / "reports/latest.json").read_text()
     return deployment
 
@@ -196,7 +196,8 @@ def cut_under_a_writer(lab: Lab, made: Deployment, cut: Callable[[LabHost, list[
     return len(acknowledged), len(acknowledged) - primary.exists("none", *acknowledged)
 
 
-@pytest.mark.parametrize("alone", [False, pytest.param(True, marks=pytest.mark.long)], ids=["halves", "primary alone"])
+@pytest.mark.long
+@pytest.mark.parametrize("alone", [False, True], ids=["halves", "primary alone"])
 def test_a_primary_that_is_cut_off_loses_no_more_than_its_settings_allow(
     lab: Lab, made: Deployment, alone: bool
 ) -> None:

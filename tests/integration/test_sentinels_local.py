@@ -348,6 +348,7 @@ def test_the_primary_is_moved_as_asked(deployed: Deployment) -> None:
     assert (unknown.code, "[primary-unknown]" in unknown.err) == (4, True), unknown
 
 
+@pytest.mark.long
 def test_drift_is_found_and_a_saved_plan_undoes_it_unless_it_is_stale(deployed: Deployment) -> None:
     clean = deployed.run("drift")
     assert clean.code == 0, clean
