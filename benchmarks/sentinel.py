@@ -75,12 +75,12 @@ def measured(setup: str, binary: Path) -> dict[str, float]:
 
 def noticed(machine: Machine, event: Callable[[], object]) -> tuple[float, int]:
     """The longest time without an acknowledged write in seconds, and how many acknowledged writes are lost."""
-    old, sentinel = machine.primary(), machine.at(machine.sentinel_ports[0])
+    old = machine.primary()
     machine.at(old).flushall()
     with writing(machine.sentinel_ports, PASSWORD, name="cache") as told:
         time.sleep(2)
         event()
-        wait_for(lambda: sentinel.sentinel_master("cache")["port"] != old, LIMIT)
+        wait_for(lambda: machine.primary() not in (0, old), LIMIT)
         leading = machine.primary()
         new = machine.at(leading)
         replicas = [machine.at(port) for port in machine.ports if port in machine.running and port != leading]

@@ -12,6 +12,10 @@ from tests.kit.releases import each_release, release_or_skip, releases
 from tests.kit.sentinels import NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in, wait_for
 from tests.kit.writer import Told, writing
 
+from shardwright.app.adopt import PasswordSource, adopt_environment, adoption_text
+from shardwright.app.plan_file import read_plan, write_plan
+from shardwright.errors import PlanError
+
 pytestmark = pytest.mark.engine
 
 
@@ -187,3 +191,34 @@ def test_restarted_sentinels_fail_over_with_their_own_user(machine: Machine) -> 
         assert [one for one in machine.at(port).acl_log() if one["username"] == "watch"] == []
     machine.kill(target)
     wait_for(lambda: machine.primary() not in (0, target))
+
+
+@releases("valkey-9.1")
+def test_it_is_adopted_and_a_saved_plan_undoes_drift(machine: Machine) -> None:
+    machine.more = "sentinel: {primary_name: cache, down_after: 30}\nsettings: {maxmemory: 77mb}"
+    machine.start()
+    machine.deploy()
+    port, source = machine.sentinel_ports[1], PasswordSource("WORD")
+    adopted = adopt_environment(
+        f"127.0.0.1:{port}", directory=machine.directory, name="taken", source=source, env={"WORD": PASSWORD}
+    )
+    assert "the first plan is empty" in "".join(adoption_text(adopted))
+    assert f'maxmemory: "{77 << 20}"' in adopted.files[0].read_text()
+
+    mode, sentinel, file = machine.environment.mode, machine.at(port), machine.directory / "plan.json"
+    with machine.context() as context:
+        assert mode.drift(context, hosts=None).report.drift == ()
+        sentinel.sentinel_set("cache", "quorum", 3)
+        machine.at(machine.ports[1]).config_set("hz", 20)
+        assert [row.code for row in mode.drift(context, hosts=None).report.drift] == [
+            "sentinel-option",
+            "drift-setting-undeclared",
+        ]
+        seen = mode.preview_plan(context)
+        write_plan(file, adopted.files[0], "ha", seen.made, seen.price, seen.basis)
+        sentinel.sentinel_set("cache", "parallel-syncs", 2)
+        with pytest.raises(PlanError, match="other settings: parallel-syncs"):
+            mode.deploy(context, extra_findings=(), saved_plan=read_plan(file))
+        sentinel.sentinel_set("cache", "parallel-syncs", 1)
+        mode.deploy(context, extra_findings=(), saved_plan=read_plan(file))
+    assert sentinel.sentinel_master("cache")["quorum"] == 2
