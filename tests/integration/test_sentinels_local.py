@@ -283,6 +283,8 @@ def test_haproxy_leads_to_the_primary_and_nowhere_without_a_majority(deployed: D
     wait_for(lambda: len(leading() - {0, old}) == 1 and 0 not in leading())
     assert leading() == {deployed.primary()}
     assert proxies[0].get("through") == "haproxy"
+    for port in {*deployed.ports} - {old}:
+        deployed.at(port).acl_deluser("metrics")  # the server that starts again does not have it
     deployed.write(usual)
     refused = deployed.run()
     assert (refused.code, "disconnects-clients" in refused.err) == (4, True), refused
@@ -320,6 +322,8 @@ def test_exporters_report_what_servers_and_sentinels_say(deployed: Deployment) -
     assert is_proved(deployed.run())
     with pytest.raises(OSError, match="refused"):
         scrape(primary + 5)
+    for port in deployed.ports:
+        deployed.at(port).acl_deluser("metrics")
 
 
 def test_a_drill_kills_the_primary_and_leaves_all_as_it_was(deployed: Deployment) -> None:

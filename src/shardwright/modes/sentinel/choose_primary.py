@@ -5,8 +5,8 @@ Offsets are compared only within one replication stream. Where they prove nothin
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
@@ -87,6 +87,6 @@ def _described(seat: Seat, state: State) -> str:
     view = state.servers[seat]
     role = "accepts writes" if view.writable else "is a primary that refuses writes"
     role = f"is a replica of {state.called(view.primary)}" if view.primary else role
-    since = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(view.saved))
+    since = f"{datetime.fromtimestamp(view.saved, UTC):%Y-%m-%d %H:%M:%S}"
     writes = f"{count(view.unsaved, 'write')} since {since} UTC"
     return f"{seat} {role} ({count(view.keys, 'key')}, offset {view.offset:,}, {writes})"
