@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import grp
 import hashlib
+import itertools
 import json
 import os
 import random
@@ -19,15 +21,19 @@ import pytest
 import redis
 from click.testing import CliRunner, Result
 from tests.kit.clusters import Lab, client, eventually, fail_over, lab, product_of
+from tests.kit.environments import ROOT
 from tests.kit.ports import block
 from tests.kit.releases import release_or_skip
 from tests.kit.servers import Servers, bundled_binary
 from tests.kit.writer import writing
 
+from shardwright.adapters.clock import RealClock
 from shardwright.frontends.cli import main
+from shardwright.storage.control.restore_keys import KeyWriter
 
 pytestmark = pytest.mark.engine
 PASSWORD = "p@ss/word with 100% of #signs"
+RESTORE = ("restore", "--allow", "serves-partial-data")
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
 SPEC = """\
 name: {name}
@@ -40,6 +46,14 @@ hosts:
 security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
 persistence: {{aof: false, save: ["3600 1"]}}
 settings: {{repl-diskless-sync-delay: 0}}
+"""
+FILL = """
+for n = 1, 500 do
+    local key = KEYS[1] .. n
+    local kinds = {{'HSET', key, 'f', n}, {'RPUSH', key, n}, {'SADD', key, n}, {'ZADD', key, n / 3, 'm'}}
+    redis.call(unpack(n == 1 and {'XADD', key, '*', 'f', n} or kinds[n % 8] or {'SET', key, key}))
+    if n % 7 == 0 then redis.call('EXPIRE', key, 86400) end
+end
 """
 THROW_AWAY = """
 import pathlib, sys, time
@@ -78,6 +92,39 @@ def run(*words: str) -> Result:
     return CliRunner().invoke(main, words, env={"SHARDWRIGHT_PASSWORD": PASSWORD})
 
 
+def engine() -> tuple[str, str]:
+    """The option that saves the time to unpack the bundled engine."""
+    return "--server", str(bundled_binary())
+
+
+def assert_refused(done: Result, code: str) -> None:
+    assert (done.exit_code in (3, 4, 5), code in done.stderr) == (True, True), done.output
+
+
+def program(*words: str | Path) -> bytes:
+    """The output of another program."""
+    if shutil.which(words[0]) is None:
+        pytest.skip(f"{words[0]} is not installed")
+    return subprocess.run(words, capture_output=True, check=True).stdout
+
+
+def killed(number: int, moment: str, victim: str, *words: str) -> subprocess.CompletedProcess[str]:
+    """Run shardwright: see `tests.kit.killed_backup`."""
+    line = [
+        sys.executable,
+        "-m",
+        "tests.kit.killed_backup",
+        str(number),
+        moment,
+        victim,
+        "shardwright",
+        *words,
+        *engine(),
+    ]
+    environment = {**os.environ, "SHARDWRIGHT_PASSWORD": PASSWORD}
+    return subprocess.run(line, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+
+
 def fill_in(site: Site, count: int, largest: int) -> None:
     """Strings, of which some expire and one has `largest` bytes, one key of each other kind, and a function."""
     with site.clients() as all_of_it:
@@ -85,6 +132,8 @@ def fill_in(site: Site, count: int, largest: int) -> None:
             all_of_it.set(f"k{n}", f"v{n}", ex=3_600 if n % 10 == 0 else None)
         all_of_it.hset("hash", mapping={f"f{n}": n for n in range(1_000)})
         all_of_it.zadd("scores", {f"m{n}": n / 3 for n in range(300)})
+        all_of_it.rpush("list", *range(1_000))
+        all_of_it.sadd("set", *(f"m{n}" for n in range(1_000)))
         all_of_it.xadd("stream", {"one": "1"})
         all_of_it.set(b"binary \xff\x00", random.Random(1).randbytes(largest))
     for primary in site.primaries():
@@ -100,10 +149,10 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield found
 
 
-def backed_up(site: Site, directory: Path) -> Path:
+def backed_up(site: Site, directory: Path, *options: str) -> Path:
     """The folder of a new set."""
     before = {*directory.glob("*")}
-    done = run("backup", str(site.directory), "--to", str(directory))
+    done = run("backup", str(site.directory), "--to", str(directory), *engine(), *options)
     assert done.exit_code == 0, done.output
     (folder,) = {*directory.glob("*")} - before
     return folder
@@ -149,7 +198,8 @@ def test_a_backup_comes_from_replicas_is_private_and_holds_no_password(site: Sit
     assert folder.stat().st_mode & 0o777 == 0o700
     assert {file.stat().st_mode & 0o777 for file in folder.iterdir()} == {0o600}
     assert [file for file in folder.iterdir() if PASSWORD.encode() in file.read_bytes()] == []
-    assert hashlib.sha256(PASSWORD.encode()).hexdigest() in manifest["users"][0]
+    assert hashlib.sha256(PASSWORD.encode()).hexdigest() in (folder / "users.acl").read_text()
+    assert (folder / "cluster.yml").read_text() == (site.directory / "cluster.yml").read_text()
     for shard in manifest["shards"]:
         words = [bundled_binary().with_name("valkey-check-rdb"), folder / shard["file"]]
         said = subprocess.run(words, capture_output=True, text=True, check=True).stdout
@@ -170,7 +220,7 @@ def test_a_backup_that_is_killed_is_no_good_one(site: Site, tmp_path: Path) -> N
     site.delay_snapshots(0)
     (left,) = (tmp_path / "sets").iterdir()
     assert f"{left}  incomplete" in run("backup", "list", str(tmp_path / "sets")).stdout
-    for verb in (("backup", "check", str(left)), ("restore", str(site.directory), "--from", str(left))):
+    for verb in (("backup", "check", str(left)), (*RESTORE, str(site.directory), "--from", str(left))):
         refused = run(*verb)
         assert (refused.exit_code, "[backup-incomplete]" in refused.stderr) == (4, True), refused.output
     older = backed_up(site, tmp_path / "sets")  # the lock of the killed one is gone
@@ -258,31 +308,227 @@ def test_a_damaged_or_missing_shard_is_named(site: Site, folder: Path, tmp_path:
     data = bytearray((copy / "shard-3.rdb").read_bytes())
     data[len(data) // 2] ^= 1
     (copy / "shard-3.rdb").write_bytes(data)
-    for verb in (("backup", "check", str(copy)), ("restore", str(site.directory), "--from", str(copy))):
+    for verb in (("backup", "check", str(copy)), (*RESTORE, str(site.directory), "--from", str(copy))):
         refused = run(*verb)
         assert (refused.exit_code, "[backup-damaged]" in refused.stderr) == (4, True), refused.output
         assert [name in refused.stderr for name in ("shard-1:", "shard-2:", "shard-3:")] == [True, False, True]
+    assert f"{copy}  incomplete" in run("backup", "list", str(tmp_path)).stdout
 
 
-def test_a_restore_brings_everything_back_to_another_number_of_shards(site: Site, folder: Path, tmp_path: Path) -> None:
-    with lab(tmp_path, 4, replicas=0, password=PASSWORD) as made:
-        other = Site(made, tmp_path, "other", replicas=0)
-        done = run("restore", str(tmp_path), "--from", str(folder))
+@pytest.fixture(scope="module")
+def five(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    directory = tmp_path_factory.mktemp("five")
+    with lab(directory, 5, replicas=0, password=PASSWORD) as made:
+        yield Site(made, directory, "other", replicas=0)
+
+
+@pytest.fixture
+def other(five: Site) -> Site:
+    """An empty cluster of five shards."""
+    for primary in five.primaries():
+        primary.flushall()
+        primary.function_flush()
+    return five
+
+
+def restored(target: Site, folder: Path, *options: str) -> Result:
+    return run(*RESTORE, str(target.directory), "--from", str(folder), *engine(), *options)
+
+
+def test_three_shards_are_restored_to_five_and_those_to_three(
+    site: Site, folder: Path, other: Site, tmp_path: Path
+) -> None:
+    done = restored(other, folder)
+    assert done.exit_code == 0, done.output
+    assert_refused(restored(other, folder), "[restore-not-empty]")
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
+        three = Site(made, tmp_path, "three", replicas=0)
+        done = restored(three, backed_up(other, tmp_path / "sets"))
         assert done.exit_code == 0, done.output
-        assert_same(site, other)
-        again = run("restore", str(tmp_path), "--from", str(folder))
-        assert (again.exit_code, "[restore-not-empty]" in again.stderr) == (4, True), again.output
+        assert_same(site, three)
 
-        for primary in other.primaries():
-            primary.flushall()
+
+def test_one_shard_comes_back_and_newer_keys_stay(folder: Path, other: Site) -> None:
+    with other.clients() as clients:
+        newer = next(f"k{n}" for n in range(100) if clients.keyslot(f"k{n}") < 5_462)
+        clients.set(newer, "newer")
+        done = run("restore", str(other.directory), "--from", str(folder), "--shard", "shard-1")
+        assert done.exit_code == 0, done.output
+        assert clients.get(newer) == b"newer"
+        lost = json.loads((folder / "manifest.json").read_text())["shards"][0]
+        assert clients.dbsize(target_nodes="primaries") == lost["counts"]["keys"]
+
+
+def test_a_killed_restore_is_not_proved_and_the_next_one_continues(folder: Path, other: Site, tmp_path: Path) -> None:
+    assert killed(2, "after", "tool", *RESTORE, str(other.directory), "--from", str(folder)).returncode == -9
+    verified = run("verify", str(other.directory), "--reports", str(tmp_path))
+    assert (verified.exit_code, "[restore-unfinished]" in verified.stdout) == (1, True), verified.output
+    assert_refused(run("backup", str(other.directory), "--to", str(tmp_path)), "[restore-unfinished]")
+    with other.clients() as clients:
+        clients.set("of a client", 1)
+        assert_refused(restored(other, folder), "[restore-incomplete]")
+        clients.delete("of a client")
+        done = restored(other, folder)
+        assert (done.exit_code, clients.exists("shardwright:restoring")) == (0, 0), done.output
+
+
+def test_a_value_that_differs_fails_the_proof(folder: Path, other: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    finish = KeyWriter.finish
+
+    def finish_and_change(writer: KeyWriter) -> None:
+        finish(writer)
         with other.clients() as clients:
-            newer = next(f"k{n}" for n in range(100) if clients.keyslot(f"k{n}") < 5_462)
-            clients.set(newer, "newer")
-            done = run("restore", str(tmp_path), "--from", str(folder), "--shard", "shard-1")
+            clients.zadd("scores", {"m7": 0.5}, xx=True)
+
+    monkeypatch.setattr(KeyWriter, "finish", finish_and_change)
+    assert_refused(restored(other, folder), "the zset b'scores'")
+
+
+def test_each_hazard_of_a_restore_needs_its_consent(folder: Path, other: Site, tmp_path: Path) -> None:
+    small = other.primaries()[0]
+    small.config_set("maxmemory", "100kb")
+    refused = restored(other, folder)
+    small.config_set("maxmemory", 0)
+    assert_refused(refused, "--allow exceeds-memory")
+    copy = Path(shutil.copytree(folder, tmp_path / folder.name))
+    (copy / "shard-3.rdb").unlink()
+    with other.clients() as clients:
+        clients.set("k2", "newer")
+        assert_refused(restored(other, copy), "--allow skips-damaged-shards")
+        assert_refused(restored(other, copy, "--allow", "skips-damaged-shards"), "--allow overwrites-keys")
+        assert clients.dbsize(target_nodes="primaries") == 1
+        done = restored(other, copy, "--allow", "skips-damaged-shards", "--allow", "overwrites-keys")
+        assert (done.exit_code, "damaged: shard-3" in done.stderr) == (0, True), done.output
+        assert (clients.get("k2"), clients.get("k1")) == (b"v2", None)
+
+
+def test_a_set_is_encrypted_and_signed_in_standard_formats(site: Site, other: Site, tmp_path: Path) -> None:
+    identity, recipients, key, signers = (tmp_path / name for name in ("identity", "recipients", "key", "signers"))
+    program("age-keygen", "-o", identity)
+    recipients.write_bytes(program("age-keygen", "-y", identity))
+    program("ssh-keygen", "-t", "ed25519", "-N", "", "-f", key)
+    signers.write_text(f"backup {key.with_suffix('.pub').read_text()}")
+    options = ("--recipients", str(recipients), "--signing-key", str(key), "--group", grp.getgrgid(os.getgid()).gr_name)
+    folder = backed_up(site, tmp_path / "sets", *options)
+    assert {file.stat().st_mode & 0o777 for file in folder.iterdir()} == {0o640}
+    secrets = (b"greet'", b"127.0.0.1", hashlib.sha256(PASSWORD.encode()).hexdigest().encode())
+    assert [file for file in folder.iterdir() if any(secret in file.read_bytes() for secret in secrets)] == []
+    assert program("age", "-d", "-i", identity, folder / "shard-1.rdb.age").startswith(b"VALKEY")
+    assert_refused(restored(other, folder), "[backup-encrypted]")
+    assert_refused(restored(other, folder, "--identity", str(key)), "no identity matched")
+    keys = ("--identity", str(identity), "--signers", str(signers))
+    done = restored(other, folder, *keys)
+    assert (done.exit_code, other.clients().get("k1")) == (0, b"v1"), done.output
+    (folder / "manifest.json").write_text((folder / "manifest.json").read_text().replace("source", "forged"))
+    assert_refused(run("backup", "check", str(folder), *keys), "[backup-unsigned]")
+    (folder / "manifest.json.sig").unlink()
+    assert_refused(run("backup", "check", str(folder), *keys), "[backup-unsigned]")
+    (folder / "manifest.json").unlink()
+    assert (run("backup", "delete", str(folder)).exit_code, folder.exists()) == (0, False)
+
+
+@pytest.mark.parametrize("tool", ["rclone", pytest.param("restic", marks=pytest.mark.long)])
+def test_a_set_is_copied_elsewhere(site: Site, tmp_path: Path, tool: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
+    monkeypatch.setenv("RESTIC_CACHE_DIR", str(tmp_path / "cache"))
+    remote, back = tmp_path / "remote", tmp_path / "back"
+    program(tool, *(("init", "-r", str(remote)) if tool == "restic" else ("version",)))
+    folder = backed_up(site, tmp_path / "sets", "--copy-to", f"{tool}:{remote}")
+    program(
+        tool, *(("restore", "latest", "-r", str(remote), "-t") if tool == "restic" else ("copy", str(remote))), back
+    )
+    program("diff", "-r", folder, *back.rglob(folder.name))
+
+
+def test_a_limited_backup_copies_files_and_pauses(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    pauses = [0.0]
+    monkeypatch.setattr(RealClock, "now", lambda _: time.monotonic() + sum(p for p in pauses if p > 1))
+    monkeypatch.setattr(RealClock, "sleep", lambda _, s: pauses.append(s) if s > 1 else time.sleep(s))
+    folder = backed_up(site, tmp_path, "--bandwidth", "10")
+    shards = json.loads((folder / "manifest.json").read_text())["shards"]
+    assert sum(pauses) == pytest.approx(sum(shard["size"] for shard in shards) / 10, rel=0.01)
+    for shard in shards:
+        saved = site.directory / shard["node"].rpartition(":")[2] / "dump.rdb"
+        assert saved.read_bytes() == (folder / shard["file"]).read_bytes()
+
+
+def test_a_backup_is_resumed_after_a_full_disk(other: Site, tmp_path: Path) -> None:
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "none", tmp_path], check=False).returncode:
+        pytest.skip("it needs the right to mount a small file system")
+    try:
+        other.clients().set("a", random.Random(1).randbytes(500_000))  # in the last shard
+        words = ("backup", str(other.directory), "--to", str(tmp_path), *engine())
+        assert_refused(run(*words), "No space left on device")
+        (folder,) = tmp_path.iterdir()
+        assert "incomplete" in run("backup", "list", str(tmp_path)).stdout
+        forks = [primary.info("stats")["sync_full"] for primary in other.primaries()]
+        program("mount", "-o", "remount,size=2m", tmp_path)
+        done = run(*words, "--resume")
+        assert done.exit_code == 0, done.output
+        assert sum(primary.info("stats")["sync_full"] for primary in other.primaries()) == sum(forks) + 1
+        assert "good: 5 shards, 1 key" in run("backup", "check", str(folder), *engine()).stdout
+    finally:
+        program("umount", "--lazy", tmp_path)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("victim", ["tool", "server"])
+def test_a_kill_at_each_effect_of_a_backup_leaves_no_bad_set(tmp_path: Path, victim: str) -> None:
+    with lab(tmp_path, 6, password=PASSWORD) as made:
+        site, wanted = Site(made, tmp_path, "killed"), {f"w:{n}": str(n) for n in range(50)}
+        site.clients().mset_nonatomic(wanted)
+        for number, moment in ((n, moment) for n in itertools.count(1) for moment in ("before", "after")):
+            sets = tmp_path / f"sets-{number}-{moment}"
+            done = killed(number, moment, victim, "backup", str(tmp_path), "--to", str(sets))
+            good = [
+                row
+                for row in json.loads(run("backup", "list", str(sets), "--json").stdout)["backups"]
+                if row["complete"]
+            ]
+            assert good or victim == "tool", done.stderr  # the primary stands in for its dead replica
+            for row in good:
+                assert loaded(Path(row["path"]), tmp_path / "servers") == wanted
+            if " effect " not in done.stdout:
+                break
+            for server in (s for s in made.servers if s.process and s.process.poll() is not None):
+                server.start()
+                assert run("apply", str(tmp_path), "--reports", str(tmp_path / "reports")).exit_code == 0
+        assert (done.returncode, len(good), number > 3) == (0, 1, True)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_a_million_keys_go_from_three_shards_to_five_and_back(tmp_path: Path) -> None:
+    """The servers' own digests cover all values and which keys expire."""
+    settings = {"enable-debug-command": "yes"}
+    for name in "ab":
+        (tmp_path / name).mkdir()
+    with (
+        lab(tmp_path / "a", 3, replicas=0, password=PASSWORD, settings=settings) as a,
+        lab(tmp_path / "b", 5, replicas=0, password=PASSWORD, settings=settings) as b,
+    ):
+        three, five = Site(a, tmp_path / "a", "a", replicas=0), Site(b, tmp_path / "b", "b", replicas=0)
+        fill_in(three, 100, largest=1_000_000)
+        with three.clients() as clients:
+            for tag in range(2_000):
+                clients.eval(FILL, 1, f"{{{tag}}}")
+        before = digests(three)
+        for source, target in ((three, five), (five, three)):
+            folder = backed_up(source, tmp_path / "sets")
+            for primary in source.primaries():
+                primary.flushall(asynchronous=True)
+                primary.function_flush()
+            done = restored(target, folder)
             assert done.exit_code == 0, done.output
-            assert clients.get(newer) == b"newer"
-            lost = json.loads((folder / "manifest.json").read_text())["shards"][0]
-            assert clients.dbsize(target_nodes="primaries") == lost["counts"]["keys"]
+            assert sum(primary.dbsize() for primary in target.primaries()) == 1_000_106
+            assert {primary.fcall("greet", 0) for primary in target.primaries()} == {"hello"}
+        assert digests(three) == before
+
+
+def digests(site: Site) -> list[object]:
+    clients = (redis.Redis("127.0.0.1", port, password=PASSWORD, socket_timeout=300) for port in site.made.ports)
+    return [one.execute_command("DEBUG", "DIGEST") for one in clients]
 
 
 def test_an_older_engine_gets_its_backup_back_by_its_own_server(tmp_path: Path) -> None:
@@ -297,7 +543,7 @@ def test_an_older_engine_gets_its_backup_back_by_its_own_server(tmp_path: Path) 
         old = Site(before, tmp_path / "old", "old", replicas=0)
         new = Site(after, tmp_path / "new", "new", replicas=0)
         fill_in(old, 100, largest=70_000_000)
-        words = ("restore", str(new.directory), "--from", str(backed_up(old, tmp_path / "sets")))
+        words = (*RESTORE, str(new.directory), "--from", str(backed_up(old, tmp_path / "sets")))
         refused = run(*words)
         assert (refused.exit_code, "[restore-engine-older]" in refused.stderr) == (4, True), refused.output
         assert [one.dbsize() + len(one.function_list()) for one in new.primaries()] == [0] * 3
@@ -326,6 +572,8 @@ def contents(cluster: redis.RedisCluster, key: bytes) -> object:
     kind = cluster.type(key)
     read = {
         b"string": cluster.get,
+        b"list": lambda name: cluster.lrange(name, 0, -1),
+        b"set": cluster.smembers,
         b"hash": cluster.hgetall,
         b"zset": lambda name: cluster.zrange(name, 0, -1, withscores=True),
         b"stream": cluster.xrange,

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -14,13 +16,17 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.integration.test_hosts_local import Local, claimed, read_until
-from tests.kit.environments import CANARY, client
+from tests.integration.test_sentinels_local import Deployment, is_proved
+from tests.kit.ansible_runs import BIN
+from tests.kit.environments import CANARY, ROOT, client
+from tests.kit.ports import block
+from tests.kit.servers import bundled_binary
 
 pytestmark = pytest.mark.engine
 KEYS = {f"key-{n}": f"value-{n}" for n in range(600)}
 LIBRARY = """#!lua name=greetings
 redis.register_function{function_name='greet', callback=function() return 'hello' end, flags={'no-writes'}}"""
-COMMAND = ("deploy", ".", "--data", "from_backup=sets")
+COMMAND = ("restore", ".", "--from", "sets")
 
 
 @contextmanager
@@ -30,7 +36,7 @@ def clients_at_the_door(ports: list[int]) -> Iterator[list[tuple[int, int]]]:
     over = threading.Event()
 
     def knock() -> None:
-        while not over.wait(0.02):
+        while not over.wait(0.05):
             for port in ports:
                 try:
                     with redis.Redis("127.0.0.1", port, password=CANARY, retry=Retry(NoBackoff(), 0)) as one:
@@ -56,7 +62,7 @@ def fill_in(local: Local) -> None:
             client("127.0.0.1", port).function_load(LIBRARY)
 
 
-def lose_all_hosts(local: Local) -> None:
+def lose_all_hosts(local: Local | Deployment) -> None:
     local.end()
     shutil.rmtree(local.base)
 
@@ -66,7 +72,8 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
         local.write(local.spec("settings: {repl-diskless-sync-delay: 0}"))
         assert local.run().proved
         fill_in(local)
-        assert local.shardwright("backup", ".", "--to", "sets").code == 0
+        saved = local.run("backup", "--data", "to=sets")
+        assert (saved.code, "backed up 600 keys" in saved.err) == (0, True), saved
         refused = local.shardwright(*COMMAND)
         assert (refused.code, "[restore-not-empty]" in refused.err) == (4, True), refused
         held = {port: client("127.0.0.1", port).dbsize() for port in local.ports}
@@ -82,10 +89,79 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
                     refused = local.run()
                     assert (refused.code, "[restore-unfinished]" in refused.err) == (4, True), refused
                 assert bool(entered) == moment.startswith("accept"), moment
-            done = local.shardwright(*COMMAND)
+            done = local.run("restore", "--data", "from_backup=sets")
         assert done.proved, done
         assert {(port, keys) for port, keys in entered if keys < held[port]} == set()
         with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as cluster:
             assert {key: cluster.get(key) for key in KEYS} == {key: value.encode() for key, value in KEYS.items()}
         assert {client("127.0.0.1", port).fcall_ro("greet", 0) for port in local.ports} == {"hello"}
         assert local.run().changed_nothing
+
+
+def play(made: Deployment, role: str, variable: str) -> None:
+    """Run a role of the collection."""
+    words = [str(BIN / "ansible"), "localhost", "-m", "include_role", "-a", f"name=shardwright.deploy.{role}"]
+    words += ["-e", f"shardwright_spec={made.directory}/cluster.yml {variable}={made.directory}/sets"]
+    environ = {**made.environ(), "ANSIBLE_COLLECTIONS_PATH": str(ROOT), "LC_ALL": "C.UTF-8"}
+    done = subprocess.run(words, cwd=made.directory, env=environ, input="", capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_roles_bring_sentinels_back_with_all_databases(tmp_path: Path) -> None:
+    with block(3) as ports:
+        made = Deployment(tmp_path, ports)
+        made.write(made.spec(down_after=30))
+        try:
+            assert is_proved(made.run())
+            made.at(made.primary()).mset(KEYS)
+            made.client.master_for("cache", db=3).set("third", 3, ex=3_600)
+            made.at(made.primary()).function_load(LIBRARY)
+            play(made, "backup", "backup_to")
+            assert sum(made.at(port).info("stats")["sync_full"] for port in made.replicas()) == 1
+            lose_all_hosts(made)
+            with clients_at_the_door(made.ports) as entered:
+                play(made, "restore", "restore_from")
+            assert min(keys for _, keys in entered) >= len(KEYS)
+            assert [made.at(port).mget([*KEYS]) for port in ports] == [[*KEYS.values()]] * 3
+            assert 0 < made.client.master_for("cache", db=3).ttl("third") <= 3_600
+            assert made.at(made.primary()).fcall_ro("greet", 0) == "hello"
+        finally:
+            made.end()
+    drilled = made.shardwright("backup", "drill", ".", "--from", "sets")
+    assert (drilled.proved, "601 keys" in drilled.out) == (True, True), drilled
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("victim", ["tool", "server"])
+def test_a_kill_at_each_effect_of_a_restore_serves_no_half(tmp_path: Path, victim: str) -> None:
+    """Each run starts from what the last one left. Once the note is deleted, no run repeats an effect."""
+    with claimed(tmp_path) as local:
+        del local.ports[3:]
+        local.write(local.spec("settings: {repl-diskless-sync-delay: 0}").replace("replicas: 1", "replicas: 0"))
+        assert local.run().proved
+        fill_in(local)
+        assert local.shardwright("backup", ".", "--to", "sets").code == 0
+        held = {port: client("127.0.0.1", port).dbsize() for port in local.ports}
+        lose_all_hosts(local)
+        words = local.words("restore", "--data", "from_backup=sets", "--data", f"server={bundled_binary()}")[1:]
+        environ, opening = {**local.environ(), "PYTHONPATH": str(ROOT)}, 0
+        with clients_at_the_door(local.ports) as entered:
+            for turn in range(40):
+                effect = ("1", "after") if opening else (str(turn // 2 + 1), ("before", "after")[turn % 2])
+                effect = ("0", "after") if victim == "server" and opening > 1 else effect  # its files are still closed
+                line = [sys.executable, "-m", "tests.kit.killed_backup", *effect, victim, "pyinfra", *words]
+                done = subprocess.run(
+                    line, cwd=tmp_path, env=environ, input="", capture_output=True, text=True, check=False
+                )
+                print(done.returncode, done.stdout.partition("\n")[0], flush=True)
+                if " effect " not in done.stdout:
+                    break
+                assert opening or not entered, done.stdout
+                opening += bool(opening or ("killed after" in done.stdout and "'DEL'" in done.stdout))
+        assert opening, done.stderr
+        assert done.returncode == 0 or ("[restore-not-empty]" in done.stderr and local.run().proved), done.stderr
+        assert {(port, keys) for port, keys in entered if keys < held[port]} == set()
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as cluster:
+            assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
+        assert {client("127.0.0.1", port).fcall_ro("greet", 0) for port in local.ports} == {"hello"}

@@ -9,14 +9,15 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.simulations import deploy, servers_for
 from tests.kit.specs import lab
 
-from shardwright.app.backup import topology_of
-from shardwright.app.environment import Environment
-from shardwright.app.restore import begin, is_restored
+from shardwright.app.environment import Environment, topology_of
+from shardwright.app.rebuild import is_restored
+from shardwright.app.restore import plan_restore
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
+from shardwright.model.backup import BackupSet
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
-from shardwright.model.slots import ALL_SLOTS, slot_of
+from shardwright.model.slots import slot_of
 from shardwright.platforms.hosts.platform import HostsPlatform
 
 KEYS = {"b": 3300, "c": 7365, "a": 15495}
@@ -25,20 +26,19 @@ KEYS = {"b": 3300, "c": 7365, "a": 15495}
 
 def test_it_was_complete_only_if_every_shard_has_keys_and_no_note_is_left() -> None:
     session = Session(Environment(Path("cluster.yml"), lab()), HostsPlatform(), Command.DEPLOY)
-    cluster = servers_for(topology_of(session))
-    _, transport = deploy(topology_of(session), cluster)
+    cluster = servers_for(topology_of(lab()))
+    _, transport = deploy(topology_of(lab()), cluster)
     complete = []
     for key, slot in KEYS.items():
         complete.append(is_restored(session, transport))
         transport.ask({owner(cluster, slot): (("SET", key, "value"),)}, timeout=1)
     assert [*complete, is_restored(session, transport)] == [False, False, False, True]
 
-    owners = {owner(cluster, slot_of(b"shardwright:restoring")): ALL_SLOTS}
-    begin("monday", owners, transport)
+    note = ("SET", "shardwright:restoring", "monday")
+    transport.ask({owner(cluster, slot_of(note[1].encode())): (note,)}, timeout=1)
     assert not is_restored(session, transport)
-    begin("monday", owners, transport)
     with pytest.raises(PlanError, match="holds a part of the backup monday"):
-        begin("tuesday", owners, transport)
+        plan_restore(session, BackupSet("tuesday", "", "", "", "", "", (), {}, ()), transport, closed=True)
 
 
 def owner(cluster: FakeCluster, slot: int) -> Seat:

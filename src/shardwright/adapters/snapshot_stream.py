@@ -10,7 +10,7 @@ import socket
 from collections.abc import Callable
 
 from shardwright.adapters.logged_in_socket import packed
-from shardwright.server.commands import SEND_SNAPSHOT
+from shardwright.server.commands import DISKLESS, SEND_SNAPSHOT
 
 CHUNK = 1 << 18
 MARK = 40
@@ -24,12 +24,14 @@ class SnapshotRefused(Exception):
     """The server sends no snapshot; the text says why."""
 
 
-def receive_snapshot(stream: socket.socket, take: Callable[[bytes], object]) -> None:
+def receive_snapshot(stream: socket.socket, take: Callable[[bytes], object], *, from_disk: bool = False) -> None:
     """Make a server send a snapshot, and pass it on piece by piece.
 
     Args:
         stream: connected to the server, and logged in.
         take: called with each piece, in order.
+        from_disk: make the server save the snapshot first, as BGSAVE does. Its fork then ends early, however slow
+            `take` is.
 
     Raises:
         SnapshotRefused: the server refuses, or the stream ended too early.
@@ -38,7 +40,7 @@ def receive_snapshot(stream: socket.socket, take: Callable[[bytes], object]) -> 
     stream.settimeout(SILENCE_SECONDS)
     rest = b""
     line = b""
-    for command in SEND_SNAPSHOT:
+    for command in SEND_SNAPSHOT if from_disk else (DISKLESS, *SEND_SNAPSHOT):
         stream.sendall(packed(command))
         line, rest = _line(stream, rest)
     kind, _, word = line.partition(b":")

@@ -6,133 +6,85 @@ have the same owners as before the first one. Otherwise, keys could be in two sn
 
 from __future__ import annotations
 
-import hashlib
-import os
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from shardwright.adapters import run_metadata
-from shardwright.adapters.logged_in_socket import logged_in
-from shardwright.adapters.snapshot_stream import SnapshotRefused, receive_snapshot
-from shardwright.app.environment import Environment
+from shardwright.app.data_access import connect, free_memory, members, undisturbed, unfinished_restore
 from shardwright.app.local_engine import local_engine
 from shardwright.app.session import Session
-from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
+from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.progress import Moment, Progress, ProgressEvent
-from shardwright.model.seat import Seat
-from shardwright.model.slots import SlotSet
-from shardwright.model.wire import Silence
-from shardwright.model.wording import count, size
-from shardwright.modes.cluster.backup_sources import UNSETTLED, Owners, copy_steps, slot_owners
-from shardwright.modes.cluster.control.observe import read_fitted_state
-from shardwright.modes.cluster.mode import ClusterMode
-from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.cluster.topology import Topology
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.shard_state import ShardState
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
-from shardwright.spec.model import Mode, Platform
-from shardwright.storage.control.backup_directory import (
-    create_file,
-    create_set,
-    delete_old_sets,
-    write_manifest,
-    writing,
-)
-from shardwright.storage.control.snapshot_server import check_snapshot
+from shardwright.server.function_libraries import hashes
+from shardwright.server.replies import product_of, text_of
+from shardwright.storage.control import programs
+from shardwright.storage.control.ask_servers import UNANSWERED, ask, read_functions, read_info, read_loads
+from shardwright.storage.control.backup_directory import create_set, delete_old_sets, interrupted_set
+from shardwright.storage.control.copy_shard import NOT_SENT, ShardCopier
+from shardwright.storage.control.set_writer import SetWriter
+from shardwright.storage.manifest import MANIFEST, SPEC, USERS
+from shardwright.storage.sources import copy_step
 
 TRIES = 2
-SECONDS = 10.0
-"""Timeout for a server to list its users."""
 SETTLE_SECONDS, PAUSE = 60.0, 0.5
-NOT_SENT = "snapshot-not-sent"
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """What the user asks of a backup.
+
+    Attributes:
+        directory: gets the folder of the set; created if it is missing.
+        server: see `local_engine`.
+        keep: see `delete_old_sets`; None: delete nothing.
+        resume: whether to complete the last set, if that was interrupted.
+        recipients, signing_key, group: see `SetWriter`.
+        copy_to: see `programs.read_remote`; empty: no copy.
+    """
+
+    directory: Path
+    server: Path | None = None
+    keep: int | None = None
+    resume: bool = False
+    recipients: Path | None = None
+    signing_key: Path | None = None
+    group: str = ""
+    copy_to: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupPlan:
-    """What a backup copies, who owns the slots, and the state of the cluster."""
+    """What a backup copies: one step for each shard."""
 
     steps: tuple[CopyShard, ...]
-    owners: Owners
-    state: ClusterState
-
-
-def require_supported(environment: Environment) -> None:
-    """Refuse what can't be backed up or restored.
-
-    Raises:
-        PlanError: ``backup-unsupported``: the environment has another mode or platform.
-    """
-    spec = environment.spec
-    if spec.mode is not Mode.CLUSTER or spec.platform is not Platform.HOSTS:
-        text = f"backup and restore work with  mode: cluster  on hosts; this is {spec.mode} on {spec.platform}"
-        raise PlanError("backup-unsupported", text, hint="save a snapshot by hand: valkey-cli --rdb FILE")
-
-
-def topology_of(session: Session) -> Topology:
-    """Return the topology of a Redis Cluster on hosts.
-
-    Raises:
-        PlanError: ``backup-unsupported``.
-    """
-    require_supported(session.environment)
-    mode = session.mode
-    assert isinstance(mode, ClusterMode)
-    return mode.topology
+    shards: tuple[ShardState, ...]
 
 
 def plan_backup(session: Session, transport: Transport) -> BackupPlan:
     """Choose the server that copies each shard; changes nothing.
 
     Raises:
-        PlanError: the cluster is not whole, or a host lacks memory.
+        ShardwrightError: the cluster is not whole or half restored, or a server lacks memory.
     """
-    topology, state = read_fitted_state(topology_of(session), transport)
-    owners = slot_owners(topology, state)
-    return BackupPlan(copy_steps(topology, state, _memory(session)), owners, state)
+    shards = session.mode.settled_shards(transport)
+    if name := unfinished_restore(shards, transport):
+        text = f"the cluster holds only a part of the backup {name}"
+        raise PlanError("restore-unfinished", text, hint="run that restore again to its end, then back up")
+    loads = read_loads(transport, members(shards))
+    memory = free_memory(session, loads)
+    return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in shards), shards)
 
 
-def _memory(session: Session) -> Mapping[Seat, int]:
-    """Return the available bytes on each server's host, without hosts that don't tell. Warn if none can be asked."""
-    if session.platform.supervisor is None:
-        return {}
-    try:
-        starts = session.platform.supervisor.started()
-    except ShardwrightError as error:
-        session.warn(f"the hosts' memory was not checked: {error.message}")
-        return {}
-    return {seat: start.memory for seat, start in starts.items() if start.memory}
-
-
-@contextmanager
-def undisturbed(session: Session) -> Iterator[RunContext]:
-    """Hold the cluster's lock for a backup or a restore, and give it the `RunContext` to work with.
-
-    Raises:
-        PlanError: ``backup-unsupported``, ``locked``.
-    """
-    topology_of(session)
-    with session.locked() as warned, session.progress() as progress, session.context(progress) as context:
-        for finding in warned:
-            session.warn(finding.message)
-        session.find_servers(progress)
-        yield context
-
-
-def back_up(
-    session: Session, directory: Path, server: Path | None = None, keep: int | None = None
-) -> tuple[Path, BackupSet]:
-    """Save a backup set below `directory`. If that fails, remove the set.
-
-    Args:
-        session: the run's session.
-        directory: created if it is missing.
-        server: see `local_engine`.
-        keep: see `delete_old_sets`; None: delete nothing.
+def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
+    """Save a backup set. If that fails, remove it; but after a full disk, keep the shards that are complete.
 
     Returns:
         The folder of the set, and its manifest.
@@ -140,49 +92,83 @@ def back_up(
     Raises:
         ShardwrightError: the cluster is not whole, a server refused, slots kept moving, or a file can't be written.
     """
+    cluster = session.environment.spec.name
+    if options.copy_to:
+        programs.read_remote(options.copy_to)
     with undisturbed(session) as context:
         plan = plan_backup(session, context.transport)
-        folder = create_set(directory, f"{session.environment.spec.name}-{session.run_id}")
+        resumed = interrupted_set(options.directory, cluster) if options.resume else None
+        folder = resumed or create_set(options.directory, f"{cluster}-{session.run_id}", shared=bool(options.group))
+        writer = SetWriter(folder, options.recipients, options.signing_key, options.group)
         try:
-            with local_engine(server) as program:
-                backup = _copied(session, plan, _Copier(session, folder, program, context.progress), context)
-            write_manifest(folder, backup)
-        except BaseException:
-            shutil.rmtree(folder, ignore_errors=True)
+            writer.check()
+            with local_engine(options.server) as program:
+                copier = ShardCopier(context, partial(connect, session), writer, program, session.warn)
+                backup = _copied(session, plan, copier)
+            writer.finish(backup)
+        except BaseException as error:
+            full = isinstance(error, ApplyError) and error.code == "backup-not-written"
+            if not (resumed or (full and any(folder.glob("*.rdb*")))):
+                shutil.rmtree(folder, ignore_errors=True)
             raise
-        if keep is not None:
-            for old in delete_old_sets(folder, session.environment.spec.name, keep):
+        if options.copy_to:
+            _ship(folder, backup, options.copy_to, context)
+        if options.keep is not None:
+            for old in delete_old_sets(folder, cluster, options.keep):
                 context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
         return folder, backup
 
 
-def _copied(session: Session, plan: BackupPlan, copier: _Copier, context: RunContext) -> BackupSet:
+def _ship(folder: Path, backup: BackupSet, remote: str, context: RunContext) -> None:
+    phase = f"copy with {remote.partition(':')[0]}"  # the rest may have a password
+    context.progress(ProgressEvent(Moment.STARTED, phase))
+    try:
+        programs.copy_set(folder, remote, MANIFEST, backup.size)
+    except ShardwrightError as error:
+        error.context["backup"] = f"complete, but only in {folder}"
+        raise
+    context.progress(ProgressEvent(Moment.FINISHED, phase))
+
+
+def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSet:
     """Copy all shards. Try again once if slots or primaries changed meanwhile, or if a snapshot was not complete.
 
     Raises:
-        ApplyError: ``backup-slots-moved`` or ``snapshot-not-sent``.
+        ShardwrightError: ``backup-slots-moved``, or see `ShardCopier.copy`.
     """
-    unsent: ApplyError | None = None
-    for _ in range(TRIES):
+    for left in reversed(range(TRIES)):
         try:
-            shards, unsent = [copier.copy(step, plan.owners[step.shard][2]) for step in plan.steps], None
-        except ApplyError as error:
-            if error.code != NOT_SENT:
+            snapshots = [_copy(plan, n, copier) for n in range(len(plan.steps))]
+        except ShardwrightError as error:
+            if error.code not in (NOT_SENT, UNANSWERED) or not left:
                 raise
-            shards, unsent = [], error
-        before, plan = plan, _settled_plan(session, context)
-        if unsent is None and before.owners == plan.owners:
-            users = _users(plan.steps[0].node, context.transport)
-            return _described(session, copier.folder.name, before, shards, users)
-    if unsent is not None:
-        raise unsent
+            snapshots = []
+        after = _settled_shards(session, copier.context)
+        if snapshots and _ownership(plan.shards) == _ownership(after):
+            return _described(session, after, snapshots, copier)
+        if left:
+            plan = plan_backup(session, copier.context.transport)
     text = f"slots or primaries changed during the backup, {TRIES} times in a row"
     hint = f"wait until nothing changes the cluster, then run again: shardwright status {ENVIRONMENT}"
     raise ApplyError("backup-slots-moved", text, hint=hint)
 
 
-def _settled_plan(session: Session, context: RunContext) -> BackupPlan:
-    """Plan the backup again. If a failover is under way, wait until it is over.
+def _copy(plan: BackupPlan, index: int, copier: ShardCopier) -> ShardSnapshot:
+    shard, ownership = plan.shards[index], _ownership(plan.shards)
+    if snapshot := copier.writer.noted(shard.name, ownership):
+        copier.context.progress(ProgressEvent(Moment.FINISHED, f"keep {shard.name} of {snapshot.made}"))
+        return snapshot
+    snapshot = copier.copy(plan.steps[index], shard, members(plan.shards))
+    copier.writer.note(snapshot, ownership)
+    return snapshot
+
+
+def _ownership(shards: Sequence[ShardState]) -> str:
+    return "; ".join(shard.ownership for shard in shards)
+
+
+def _settled_shards(session: Session, context: RunContext) -> tuple[ShardState, ...]:
+    """Look at the shards again. If a failover is under way, wait until it is over.
 
     Raises:
         PlanError: ``slots-unsettled``: the cluster is still not whole after a minute.
@@ -190,84 +176,31 @@ def _settled_plan(session: Session, context: RunContext) -> BackupPlan:
     limit = context.clock.now() + SETTLE_SECONDS
     while True:
         try:
-            return plan_backup(session, context.transport)
-        except PlanError as error:
-            if error.code != UNSETTLED or context.clock.now() > limit:
+            return session.mode.settled_shards(context.transport)
+        except PlanError:
+            if context.clock.now() > limit:
                 raise
         context.clock.sleep(PAUSE)
 
 
 def _described(
-    session: Session, name: str, plan: BackupPlan, shards: Sequence[ShardSnapshot], users: tuple[str, ...]
+    session: Session, shards: Sequence[ShardState], snapshots: Sequence[ShardSnapshot], copier: ShardCopier
 ) -> BackupSet:
-    view = plan.state.nodes[plan.steps[0].node].view
-    functions = {n: code for node in plan.state.nodes.values() for n, code in node.view.functions.items()}
+    """Add the users and `cluster.yml` to the set, and return its manifest."""
+    transport, writer, first = copier.context.transport, copier.writer, shards[0].primary
+    (listed,) = ask(transport, first, ("ACL", "LIST"))
+    users = [text_of(line) for line in listed] if isinstance(listed, list) else []
+    files = {USERS: "".join(f"{line}\n" for line in users).encode(), SPEC: session.environment.path.read_bytes()}
+    product, version = product_of(read_info(transport, first))
     return BackupSet(
-        name=name,
+        name=writer.folder.name,
         cluster=session.environment.spec.name,
-        made=run_metadata.started(run_metadata.now()),
-        product=view.product,
-        version=view.version,
+        made=min(snapshot.made for snapshot in snapshots),
+        product=product,
+        version=version,
         tool_version=run_metadata.tool_version(),
-        shards=tuple(shards),
-        functions=functions,
-        users=users,
+        shards=tuple(snapshots),
+        functions=hashes({n: code for shard in shards for n, code in read_functions(transport, shard.primary).items()}),
+        users=tuple(line.split()[1] for line in users),
+        files=dict(writer.add(name, data) for name, data in files.items()),
     )
-
-
-def _users(seat: Seat, transport: Transport) -> tuple[str, ...]:
-    answer = transport.ask({seat: (("ACL", "LIST"),)}, timeout=SECONDS)[seat]
-    if isinstance(answer, Silence) or not isinstance(answer[0], list):
-        why = answer.detail if isinstance(answer, Silence) else str(answer[0])
-        raise ObservationError("users-unreadable", f"{seat} does not list its users: {why}", hint="run again")
-    return tuple(line.decode("utf-8", "replace") for line in answer[0] if isinstance(line, bytes))
-
-
-@dataclass(frozen=True, slots=True)
-class _Copier:
-    """Copies shards into the folder of a set, and lets the engine check each snapshot."""
-
-    session: Session
-    folder: Path
-    program: Path
-    progress: Progress
-
-    def copy(self, step: CopyShard, slots: SlotSet) -> ShardSnapshot:
-        """Copy and check one shard.
-
-        Raises:
-            ApplyError: ``snapshot-not-sent``, ``snapshot-refused`` or ``backup-not-written``.
-        """
-        phase = f"copy {step.shard} from {step.node}"
-        self.progress(ProgressEvent(Moment.STARTED, phase))
-        file = self.folder / f"{step.shard}.rdb"
-        digest = self._receive(step, file)
-        counts, length = check_snapshot(self.program, file), file.stat().st_size
-        self.progress(ProgressEvent(Moment.FINISHED, phase, f"{count(counts.keys, 'key')}, {size(length)}"))
-        return ShardSnapshot(step.shard, slots, str(step.node), file.name, length, digest, counts)
-
-    def _receive(self, step: CopyShard, file: Path) -> str:
-        """Write a shard's snapshot to `file`, and return its SHA-256."""
-        digest = hashlib.sha256()
-        with writing(file):
-            file.unlink(missing_ok=True)  # left by the previous try
-            sink = create_file(file)
-        with sink:
-
-            def take(data: bytes) -> None:
-                digest.update(data)
-                with writing(file):
-                    sink.write(data)
-
-            try:
-                login = self.session.environment.spec.security.login
-                with closing(logged_in(step.node, self.session.open_stream, login)) as stream:
-                    receive_snapshot(stream, take)
-            except (OSError, SnapshotRefused) as error:
-                text = f"{step.node} did not send its snapshot of {step.shard}: {error}"
-                hint = f"see its log, and whether it runs: shardwright status {ENVIRONMENT}"
-                raise ApplyError(NOT_SENT, text, hint=hint) from error
-            with writing(file):
-                sink.flush()
-                os.fsync(sink.fileno())
-        return digest.hexdigest()

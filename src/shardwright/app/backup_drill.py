@@ -14,7 +14,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.app.environment import Environment
 from shardwright.app.local_engine import local_engine
 from shardwright.app.recovery import Measured, recorded_drill
-from shardwright.app.restore import restore
+from shardwright.app.restore import open_backup, restore
 from shardwright.app.run_and_record import Done, carry_out
 from shardwright.app.session import Options, Progresses, Session
 from shardwright.model.backup import BackupSet
@@ -26,7 +26,7 @@ from shardwright.modes.mode import RunResult
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.spec.load import loads
-from shardwright.storage.control.backup_directory import find_set, read_set
+from shardwright.storage.control.backup_directory import find_set
 from shardwright.storage.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
 
 SPEC = """\
@@ -72,14 +72,15 @@ def _drill(
     measured: Measured,
 ) -> Done:
     folder = find_set(place, environment.spec.name)
-    backup = read_set(folder)
+    source = open_backup(folder, options)
+    backup = source.backup
     with local_engine(server) as program, _throw_away_cluster(program, backup, environment) as made:
         session = Session(made, HostsPlatform(), Command.BACKUP_DRILL, options, progress)
 
         def work(context: RunContext, told: tuple[Finding, ...]) -> RunResult:
             began = time.monotonic()
             session.mode.deploy(context, extra_findings=told, saved_plan=None)
-            restore(session, folder, program)
+            restore(session, source, program)
             measured.seconds, measured.keys = time.monotonic() - began, backup.keys
             took = duration(measured.seconds)
             text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
@@ -91,13 +92,14 @@ def _drill(
 
 @contextmanager
 def _throw_away_cluster(program: Path, backup: BackupSet, environment: Environment) -> Iterator[Environment]:
-    """Provide the environment of new servers on this machine: one for each shard of the backup."""
-    password, ports = secrets.token_hex(32), free_ports(len(backup.shards))
+    """Provide the environment of new servers on this machine: one for each shard of the backup, and at least three."""
+    password, ports = secrets.token_hex(32), free_ports(max(3, len(backup.shards)))
+    databases = max(shard.databases for shard in backup.shards)
     named = ", ".join(map(str, ports))
     text = SPEC.format(name=environment.spec.name, shards=len(ports), address=ADDRESS, ports=named)
     spec, _ = loads(text, env={"PASSWORD": password})
     with (
         TemporaryDirectory(prefix="shardwright-") as directory,
-        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock()),
+        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock(), databases),
     ):
         yield replace(environment, spec=spec, warnings=())

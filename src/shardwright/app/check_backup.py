@@ -2,51 +2,45 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 from shardwright.app.local_engine import local_engine
-from shardwright.app.restore import loaded_snapshot
 from shardwright.errors import PlanError
-from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.model.backup import ShardSnapshot
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.wording import count
-from shardwright.modes.cluster.control.databases import read_load
-from shardwright.storage.control.backup_directory import read_set, require_intact
-from shardwright.storage.control.snapshot_server import SEAT, check_snapshot
+from shardwright.ports import Transport
+from shardwright.storage.control.ask_servers import read_loads
+from shardwright.storage.control.set_reader import SetReader
+from shardwright.storage.control.snapshot_keys import count_per_slot
+from shardwright.storage.control.snapshot_server import SEAT, check_snapshot, loaded_snapshot
 
-SECONDS = 10.0
 
-
-def check_backup(folder: Path, progress: Progress, server: Path | None = None) -> BackupSet:
-    """Compare all checksums, let the engine check each snapshot, load it, and count its keys.
-
-    Args:
-        folder: the folder of the set.
-        progress: called with progress events.
-        server: see `local_engine`.
+def check_backup(source: SetReader, progress: Progress, server: Path | None = None) -> None:
+    """Let the engine check each snapshot, load it, and count its keys. For `server`, see `local_engine`.
 
     Raises:
-        ShardwrightError: the set is incomplete or damaged, or a snapshot can't be loaded.
+        ShardwrightError: a snapshot can't be loaded, or differs from the manifest.
     """
-    backup = read_set(folder)
-    require_intact(folder, backup)
     with local_engine(server) as program:
-        for shard in backup.shards:
+        for shard in source.backup.shards:
             phase = f"load {shard.shard}"
             progress(ProgressEvent(Moment.STARTED, phase))
-            check_snapshot(program, folder / shard.file)
-            with loaded_snapshot(program, folder / shard.file) as reader:
-                keys = read_load(SEAT, reader, SECONDS).keys
-            _require_keys(folder, shard, keys)
-            progress(ProgressEvent(Moment.FINISHED, phase, count(keys, "key")))
-    return backup
+            with source.plain(shard.file) as file:
+                check_snapshot(program, file)
+                with loaded_snapshot(program, file) as reader:
+                    fault = next(_differences(shard, reader), "")
+            if fault:
+                hint = f"use another backup: shardwright backup list {source.folder.parent}"
+                raise PlanError("backup-damaged", f"{source.folder}: {shard.shard} has {fault}", hint=hint)
+            progress(ProgressEvent(Moment.FINISHED, phase, count(shard.counts.keys, "key")))
 
 
-def _require_keys(folder: Path, shard: ShardSnapshot, keys: int) -> None:
-    """Check the number of keys. Keys with a time to live may have expired since the backup."""
-    most = shard.counts.keys
-    least = most - shard.counts.expiring
-    if not least <= keys <= most:
-        text = f"{folder}: {shard.shard} has {keys:,} keys once it is loaded, wanted {least:,} to {most:,}"
-        hint = f"use another backup: shardwright backup list {folder.parent}"
-        raise PlanError("backup-damaged", text, hint=hint)
+def _differences(shard: ShardSnapshot, reader: Transport) -> Iterator[str]:
+    load, wanted = read_loads(reader, [SEAT])[SEAT], shard.counts.keys - shard.counts.expiring
+    if load.keys - load.expiring != wanted:
+        yield f"{load.keys - load.expiring:,} keys without a time to live, wanted {wanted:,}"
+    for slot, noted, found in zip(shard.slots, shard.keys_per_slot, count_per_slot(reader, shard.slots), strict=False):
+        if found != noted:
+            yield f"{found:,} keys without a time to live in slot {slot}, wanted {noted:,}"

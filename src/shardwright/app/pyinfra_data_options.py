@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from pathlib import Path
 
 from shardwright.app import run_options
 from shardwright.app.session import Options
@@ -26,4 +27,11 @@ def read_options(options: Options, given: Mapping[str, object]) -> Options:
         restart=run_options.read_switch("restart", given.get("restart", "yes")),
         primary=str(given.get("primary", "")),
         even_primaries=run_options.read_switch("rebalance_primaries", given.get("rebalance_primaries", "no")),
+        identity=read_path(given, "identity"),
+        signers=read_path(given, "signers"),
     )
+
+
+def read_path(given: Mapping[str, object], name: str) -> Path | None:
+    """Return the value of `name` as a path; None if it is not given."""
+    return Path(str(given[name])).expanduser() if name in given else None

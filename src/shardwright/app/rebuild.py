@@ -6,23 +6,36 @@ an ordinary deploy lets clients in. If the run is killed, the hosts show where i
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from shardwright.app.backup import require_supported
+from shardwright.app.data_access import unfinished_restore
 from shardwright.app.environment import Environment
-from shardwright.app.restore import is_restored, restore
-from shardwright.app.session import Session
+from shardwright.app.restore import omissions, open_backup, plan_restore, write_backup
+from shardwright.app.session import Options, Session
 from shardwright.errors import ApplyError, PlanError
-from shardwright.model.backup import BackupSet
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
 from shardwright.model.wording import count
+from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.data_directories import instances_with_data
+from shardwright.ports import Transport
 from shardwright.server import restore_access
-from shardwright.storage.control.backup_directory import find_set, read_set, require_intact
+from shardwright.server.accounts import hash_of
+from shardwright.server.replies import text_of
+from shardwright.storage.control.ask_servers import read_loads
+from shardwright.storage.control.backup_directory import find_set
+from shardwright.storage.control.set_reader import SetReader
+
+CONSENT = "serves-partial-data"
+"""Allows a restore into a cluster that clients can log in to."""
+SECONDS = 10.0
 
 
 @dataclass
@@ -31,8 +44,7 @@ class Rebuild:
 
     Attributes:
         environment: the environment as `cluster.yml` describes it.
-        folder: the folder of the backup set.
-        backup: its manifest.
+        source: the backup set.
         server: see `local_engine`.
         complete: whether the data is restored, so that clients may be let in.
         steps: the steps on the cluster so far, in the words of plans.
@@ -40,8 +52,7 @@ class Rebuild:
     """
 
     environment: Environment
-    folder: Path
-    backup: BackupSet
+    source: SetReader
     server: Path | None = None
     complete: bool = False
     steps: tuple[str, ...] = ()
@@ -60,25 +71,22 @@ class Rebuild:
         return replace(self.environment, spec=replace(spec, security=restore_access.opening(spec.security, spec.name)))
 
 
-def prepare(environment: Environment, place: Path, server: Path | None) -> Rebuild:
+def prepare(environment: Environment, place: Path, server: Path | None, options: Options) -> Rebuild:
     """Choose the backup and check its files. Contacts no host.
 
     Args:
         environment: the environment of the hosts.
         place: see `find_set`.
         server: see `local_engine`.
+        options: the options of the run.
 
     Raises:
-        PlanError: there is no complete backup, it is damaged, or this deployment can't be restored.
+        ShardwrightError: there is no complete backup, or see `open_set`.
     """
-    require_supported(environment)
-    folder = find_set(place, environment.spec.name)
-    backup = read_set(folder)
-    require_intact(folder, backup)
-    return Rebuild(environment, folder, backup, server)
+    return Rebuild(environment, open_backup(find_set(place, environment.spec.name), options), server)
 
 
-def is_complete(inspections: Collection[HostInspection]) -> bool:
+def is_complete(session: Session, inspections: Collection[HostInspection]) -> bool:
     """Return whether an earlier run has restored everything, and was interrupted while it let clients in.
 
     Raises:
@@ -87,33 +95,77 @@ def is_complete(inspections: Collection[HostInspection]) -> bool:
     seen = [inspection.seen for inspection in inspections if inspection.seen is not None]
     full = [instance for blueprint, state in seen for instance in instances_with_data(blueprint, state)]
     if full and not any(state.restoring for _, state in seen):
-        text = f"{count(len(full), 'server')} have data, such as {full[0].name} in {full[0].data}"
-        hint = (
-            "to keep that data, deploy without from_backup; to delete it: "
-            f"shardwright remove {ENVIRONMENT} --data confirm_data=NAME"
-        )
-        raise PlanError("restore-not-empty", f"the hosts are not empty: {text}", hint=hint)
+        require_opening(session, f"{count(len(full), 'server')} run or have data, such as {full[0].name}")
     return bool(full)
+
+
+def require_opening(session: Session, found: str) -> None:
+    """Refuse a deployment that exists, as `found` says, unless it still has the password of this closed session.
+
+    Raises:
+        PlanError: ``restore-not-empty``.
+    """
+    with session.context() as context:
+        seats = (*session.mode.servers.nodes, *session.mode.client_seats)
+        if _accepts(context.transport, seats, context.security.login):
+            return
+    hint = (
+        f"to keep it as it is: shardwright deploy {ENVIRONMENT}  To delete it first: shardwright remove {ENVIRONMENT} "
+        f"--data confirm_data=NAME  To write into it while clients can log in: shardwright restore {ENVIRONMENT} "
+        "--from DIRECTORY --allow serves-partial-data"
+    )
+    raise PlanError("restore-not-empty", f"{session.environment.spec.name} exists already: {found}", hint=hint)
+
+
+def _accepts(transport: Transport, seats: Iterable[Seat], login: Login | None) -> bool:
+    """Return whether one of the servers lists this password. A login would not show it: open servers accept any."""
+    assert login is not None
+    answers = transport.ask(dict.fromkeys(seats, (("ACL", "LIST"),)), timeout=SECONDS).values()
+    lists = (answer[0] for answer in answers if not isinstance(answer, Silence))
+    lines = (text_of(line).split() for listed in lists if isinstance(listed, list) for line in listed)
+    return any(words[1] == (login.user or DEFAULT) and f"#{hash_of(login.password)}" in words for words in lines)
+
+
+def is_restored(session: Session, transport: Transport) -> bool:
+    """Return whether every shard has keys, and no restore into the cluster was interrupted.
+
+    A shard without keys may have lost them in a crash, and with them the note that a restore has begun.
+    """
+    shards = session.mode.settled_shards(transport)
+    if unfinished_restore(shards, transport):
+        return False
+    loads = read_loads(transport, (shard.primary for shard in shards))
+    return all(load.keys for load in loads.values())
 
 
 def fill(session: Session, rebuild: Rebuild) -> None:
     """Form the closed cluster, and restore the backup into it, unless an earlier run has completed that.
 
+    The run must hold the cluster's lock.
+
     Raises:
         ShardwrightError: the cluster can't be formed, or the restore failed. Clients stay out.
     """
+    spec, backup = rebuild.environment.spec, rebuild.source.backup
+    text = "an earlier run has restored the data"
     with session.progress() as progress, session.context(progress) as context:
-        formed = session.mode.deploy(context, extra_findings=(), saved_plan=None)
+        session.find_servers(progress)
+        if not _accepts(context.transport, session.mode.servers.nodes, spec.security.login):  # else clients may write
+            rebuild.steps = _form(session, context)
+            if not is_restored(session, context.transport):
+                plan = plan_restore(session, backup, context.transport, closed=True)
+                write_backup(session, context, rebuild.source, plan, rebuild.server)
+                rebuild.steps = (*rebuild.steps, *map(str, plan.steps))
+                keys = count(backup.keys, "key")
+                text = f"{keys} of {backup.name} are restored; writes after {backup.made} are missing"
+    rebuild.findings = (Finding("restored", Severity.INFO, spec.name, text), *omissions(rebuild.source, spec))
+    rebuild.complete = True
+
+
+def _form(session: Session, context: RunContext) -> tuple[str, ...]:
+    formed = session.mode.deploy(context, extra_findings=(), saved_plan=None)
     if not formed.report.healthy:
         fault = next(f for f in formed.report.findings if f.severity is Severity.ERROR)
         hint = fault.hint or f"see its state: shardwright status {ENVIRONMENT}"
         raise ApplyError("restore-not-formed", f"the cluster is not healthy: {fault.message}", hint=hint)
-    with session.context() as context:
-        restored = is_restored(session, context.transport)
-    rebuild.steps, text = formed.steps, "an earlier run has restored the data; see its report"
-    if not restored:
-        backup, done = rebuild.backup, restore(session, rebuild.folder, rebuild.server, replace=True)
-        rebuild.steps = (*rebuild.steps, *map(str, done.steps))
-        text = f"{count(backup.keys, 'key')} of {backup.name} are restored; writes after {backup.made} are missing"
-    rebuild.findings = (Finding("restored", Severity.INFO, session.environment.spec.name, text),)
-    rebuild.complete = True
+    return formed.steps

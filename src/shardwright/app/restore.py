@@ -1,245 +1,245 @@
-"""The use case `restore`: writes the keys and functions of a backup set into an empty, deployed cluster.
+"""The use case `restore`: writes the keys and functions of a backup set into running servers.
 
 Each snapshot is loaded into a temporary server on this machine. From there, its keys are copied to the primaries that
-own their slots. So no server is stopped, replicas and append-only files are updated as usual, and the number of shards
-may differ.
+own their slots. So no server is stopped, no host needs extra servers, and the mode and the number of shards may differ.
+`app.rebuild` keeps clients out meanwhile.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
-from shardwright.app.backup import topology_of, undisturbed
+from shardwright.adapters.command_stream import CommandStream
+from shardwright.app.data_access import connect, free_memory, members, note_keeper, undisturbed, unfinished_restore
 from shardwright.app.local_engine import local_engine
-from shardwright.app.session import Session
-from shardwright.errors import ApplyError, PlanError
-from shardwright.model.backup import BackupSet, LoadFunctions, RestoreShard
+from shardwright.app.session import Options, Session
+from shardwright.errors import PlanError
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.backup import BackupSet, LoadFunctions, RestoreShard, SaveSnapshot, ShardSnapshot
+from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.progress import Moment, ProgressEvent
-from shardwright.model.seat import Seat
-from shardwright.model.slots import SlotSet, slot_of
-from shardwright.model.wire import Command, Reply, ReplyError, Silence
-from shardwright.modes.cluster.backup_sources import slot_owners
-from shardwright.modes.cluster.control.observe import read_fitted_state
-from shardwright.modes.cluster.control.restore_keys import Existing, require_readable, restore_keys
-from shardwright.modes.cluster.state import ClusterState
+from shardwright.model.plan import Phase, Until
+from shardwright.model.progress import Moment, ProgressEvent, spaced
+from shardwright.model.report import Finding, Severity
+from shardwright.model.shard_state import ShardState
+from shardwright.model.wire import ReplyError, Silence
+from shardwright.modes.replication.control.bandwidth import BandwidthLimit
+from shardwright.modes.replication.control.save_files import save_snapshots
+from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
-from shardwright.server.commands import END_RESTORE, LIST_FUNCTIONS, RESTORING, begin_restore, load_function
-from shardwright.server.function_libraries import read_libraries
-from shardwright.storage.control.backup_directory import read_set, require_intact
-from shardwright.storage.control.snapshot_server import SEAT, SnapshotServer
+from shardwright.server.commands import END_RESTORE, begin_restore, load_function, try_value
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import number
+from shardwright.spec.model import ClusterSpec
+from shardwright.storage.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
+from shardwright.storage.control.restore_keys import KeyWriter, failed, restore_keys
+from shardwright.storage.control.restore_proof import differing_samples, missing_data, require_none
+from shardwright.storage.control.set_reader import SetReader, open_set
+from shardwright.storage.control.snapshot_keys import read_keys
+from shardwright.storage.control.snapshot_server import SEAT, SLOWEST, available_memory, loaded_snapshot
+from shardwright.storage.restore_hazards import Room, memory_hazards
 
-SECONDS = 30.0
-MOST_BYTES = 1 << 30
-"""Limit for one answer: a server accepts values of up to 512 MiB."""
+CONSENT = "overwrites-keys"
 
 
 @dataclass(frozen=True, slots=True)
 class RestorePlan:
-    """What a restore writes, and to which servers."""
+    """What a restore writes, and to which shards. `saves`: primaries that have snapshots, but no append-only file."""
 
     backup: BackupSet
-    owners: Mapping[Seat, SlotSet]
-    shards: tuple[RestoreShard, ...]
-    functions: tuple[LoadFunctions, ...]
+    targets: tuple[ShardState, ...]
+    saves: tuple[SaveSnapshot, ...]
 
     @property
-    def steps(self) -> tuple[RestoreShard | LoadFunctions, ...]:
+    def steps(self) -> tuple[RestoreShard | LoadFunctions | SaveSnapshot, ...]:
         """All steps, in order."""
-        return (*self.shards, *self.functions)
+        names = tuple(sorted(self.backup.functions))
+        functions = (LoadFunctions(shard.primary, names) for shard in self.targets if names)
+        return (*map(_step, self.backup.shards), *functions, *self.saves)
 
 
-def plan_restore(session: Session, folder: Path, transport: Transport, *, replace: bool = False) -> RestorePlan:
-    """Plan a restore; changes nothing. The arguments are those of `restore`.
-
-    Raises:
-        PlanError: the set is incomplete or damaged; or the cluster is not whole, or not empty.
-    """
-    backup = read_set(folder)
-    require_intact(folder, backup)
-    state, owners = _look(session, transport)
-    if not replace:
-        _require_empty(state)
-    names = tuple(sorted(backup.functions))
-    return RestorePlan(
-        backup,
-        owners,
-        tuple(RestoreShard(shard.shard, shard.counts.keys, shard.size) for shard in backup.shards),
-        tuple(LoadFunctions(seat, names) for seat in owners) if names else (),
-    )
+def open_backup(folder: Path, options: Options) -> SetReader:
+    """Check the set in `folder` with the keys and consents of a run. For errors, see `open_set`."""
+    return open_set(folder, options.identity, options.signers, options.allow)
 
 
-def _look(session: Session, transport: Transport) -> tuple[ClusterState, dict[Seat, SlotSet]]:
-    """Return the state of the cluster, and the slots of each primary."""
-    topology, state = read_fitted_state(topology_of(session), transport)
-    slot_owners(topology, state)
-    return state, {seat: node.slots for seat, node in state.nodes.items() if node.slots}
-
-
-def _require_empty(state: ClusterState) -> None:
-    """Refuse a cluster if any of its servers has a key or a function library.
+def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, closed: bool = False) -> RestorePlan:
+    """Plan a restore; changes nothing. `closed`: no client could log in yet, so all keys come from a restore.
 
     Raises:
-        PlanError: ``restore-not-empty``.
+        ShardwrightError: the cluster is not whole, not empty, too small, or holds a part of another backup.
     """
-    views = {seat: node.view for seat, node in state.nodes.items()}
-    full = [
-        f"{s} has {v.keys:,} keys and {v.libraries} function libraries"
-        for s, v in views.items()
-        if v.keys or v.libraries
-    ]
-    if full:
-        others = f" (and {len(full) - 1} more servers)" if len(full) > 1 else ""
-        hint = "restore into a new cluster: write a cluster.yml for it, deploy it, and name it here"
-        raise PlanError("restore-not-empty", f"the cluster is not empty: {full[0]}{others}", hint=hint)
+    shards = session.mode.settled_shards(transport)
+    if CONSENT not in session.options.allow:
+        begun = unfinished_restore(shards, transport)
+        if begun not in ("", backup.name):
+            text = f"the cluster holds a part of the backup {begun}, and {backup.name} would be mixed with it"
+            hint = f"restore {begun}; or give up its data: shardwright remove {ENVIRONMENT} --data confirm_data=NAME"
+            raise PlanError("restore-unfinished", text, hint=hint)
+        if not (begun or closed):
+            _require_empty(shards, transport)
+    _require_memory(session, backup.shards, shards, transport)
+    persistence = session.environment.spec.persistence
+    saves = tuple(SaveSnapshot(shard.primary) for shard in shards if persistence.save and not persistence.aof)
+    return RestorePlan(backup, shards, saves)
 
 
-def restore(session: Session, folder: Path, server: Path | None = None, *, replace: bool = False) -> RestorePlan:
-    """Write the set in `folder` into the cluster, and check that nothing is missing.
+def _require_empty(shards: Sequence[ShardState], transport: Transport) -> None:
+    for seat, load in read_loads(transport, (shard.primary for shard in shards)).items():
+        if (libraries := len(read_functions(transport, seat))) or load.keys:
+            text = f"the cluster is not empty: {seat} has {load.keys:,} keys and {libraries} function libraries"
+            hint = "restore into a new cluster; or replace the keys that the backup has: --data allow=overwrites-keys"
+            raise PlanError("restore-not-empty", text, hint=hint)
 
-    Args:
-        session: the run's session.
-        folder: the folder of the set.
-        server: see `local_engine`.
-        replace: whether to replace keys that an interrupted restore has left. Only while clients can't log in.
+
+def _require_memory(
+    session: Session, snapshots: Sequence[ShardSnapshot], shards: Sequence[ShardState], transport: Transport
+) -> None:
+    infos = {seat: read_info(transport, seat) for seat in members(shards)}
+    loads = {seat: ServerLoad.of(info) for seat, info in infos.items()}
+    free, pods = free_memory(session, loads), session.environment.spec.kubernetes
+    rooms = {
+        seat: Room(loads[seat].memory, number(info, "maxmemory"), seat.name if pods else seat.host, free.get(seat))
+        for seat, info in infos.items()
+    }
+    hazards = tuple(memory_hazards(snapshots, shards, rooms, available_memory()))
+    if refusal := missing_consent(hazards, session.options.allow, "the restore"):
+        raise refusal
+
+
+def restore(session: Session, source: SetReader, server: Path | None = None) -> RestorePlan:
+    """Write a set into a running cluster, or continue to. For `server`, see `local_engine`.
 
     Raises:
-        ShardwrightError: see `plan_restore`; or a key could not be written, or is missing at the end.
+        ShardwrightError: see `plan_restore` and `write_backup`.
     """
-    existing = Existing.REPLACE if replace else Existing.COMPARE
     with undisturbed(session) as context:
-        plan = plan_restore(session, folder, context.transport, replace=replace)
-        if replace:
-            begin(plan.backup.name, plan.owners, context.transport)
-        with local_engine(server) as program:
-            for step, shard in zip(plan.shards, plan.backup.shards, strict=True):
-                context.progress(ProgressEvent(Moment.STARTED, str(step)))
-                with loaded_snapshot(program, folder / shard.file) as reader:
-                    require_readable(SEAT, reader, plan.owners, context.transport, existing)
-                    restore_keys(SEAT, reader, plan.owners, context.transport, existing)
-                    if step is plan.shards[-1]:
-                        _load_functions(plan.functions, reader, context.transport, replace=replace)
-                context.progress(ProgressEvent(Moment.FINISHED, str(step)))
-        _prove(session, plan.backup, context.transport, noted=replace)
-        if replace:
-            _note(END_RESTORE, plan.owners, context.transport)
-        return plan
+        plan = plan_restore(session, source.backup, context.transport)
+        write_backup(session, context, source, plan, server)
+    return plan
 
 
-def restore_shard(session: Session, folder: Path, name: str, server: Path | None = None) -> RestoreShard:
+def omissions(source: SetReader, spec: ClusterSpec) -> Iterator[Finding]:
+    """Yield a warning for each part of a set that a restore leaves out."""
+    for text in source.skipped:
+        yield Finding("not-restored", Severity.WARNING, spec.name, f"left out because it is damaged: {text}")
+    if users := sorted({*source.backup.users} - {DEFAULT, *(user.name for user in spec.security.users)}):
+        text = f"the backup has users that cluster.yml does not name: {', '.join(users)}"
+        yield Finding("not-restored", Severity.WARNING, spec.name, text, "add them to users there, and deploy")
+
+
+def write_backup(
+    session: Session, context: RunContext, source: SetReader, plan: RestorePlan, server: Path | None
+) -> None:
+    """Carry out a plan, and prove the result. Until then, a key in the cluster notes that the restore has not ended.
+
+    Raises:
+        ShardwrightError: a key could not be written, or is missing at the end.
+    """
+    transport, keeper, replace = context.transport, note_keeper(plan.targets), CONSENT in context.allowed
+    functions: dict[str, bytes] = {}
+    with local_engine(server) as program, _writers(session, plan.targets, replace=replace) as writers:
+        for snapshot in plan.backup.shards:
+            with _loaded(source, snapshot, program, plan.targets, context) as reader:
+                ask(transport, keeper, begin_restore(plan.backup.name))
+                _write(snapshot, reader, writers, context)
+                require_none(fault for writer in writers for fault in differing_samples(writer, reader, transport))
+                functions |= read_functions(reader, SEAT)
+    for shard in plan.targets:
+        ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
+    _save([step for step in plan.saves if step.node != keeper], plan, context)
+    require_none(missing_data(writers, functions, plan.backup.expiring, transport, exact=not replace))
+    if [shard.primary for shard in session.mode.settled_shards(transport)] != [s.primary for s in plan.targets]:
+        raise failed("a replica took over during the restore")
+    ask(transport, keeper, END_RESTORE)
+    _save([step for step in plan.saves if step.node == keeper], plan, context)  # only now, so without the note
+
+
+def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
     """Write the keys of a single shard that the cluster lacks. Clients may go on: keys that exist stay as they are.
 
     Args:
         session: the run's session.
-        folder: the folder of the set.
+        source: the set.
         name: name of the shard in the set.
         server: see `local_engine`.
 
     Raises:
-        ShardwrightError: the set has no such shard or is damaged, the cluster is not whole, or rejects a key.
+        ShardwrightError: the set has no such shard, the cluster is not whole, or rejects a key.
     """
-    backup = read_set(folder)
-    shard = next((shard for shard in backup.shards if shard.shard == name), None)
-    if shard is None:
-        names = ", ".join(shard.shard for shard in backup.shards)
-        raise PlanError("shard-not-in-backup", f"{folder} has no shard {name!r}", hint=f"one of: {names}")
-    require_intact(folder, backup)
-    step = RestoreShard(name, shard.counts.keys, shard.size)
+    snapshot = source.shard(name)
     with undisturbed(session) as context, local_engine(server) as program:
-        _, owners = _look(session, context.transport)
-        context.progress(ProgressEvent(Moment.STARTED, str(step)))
-        with loaded_snapshot(program, folder / shard.file) as reader:
-            require_readable(SEAT, reader, owners, context.transport, Existing.KEEP)
-            restore_keys(SEAT, reader, owners, context.transport, Existing.KEEP)
-        context.progress(ProgressEvent(Moment.FINISHED, str(step)))
-    return step
+        shards = session.mode.settled_shards(context.transport)
+        _require_memory(session, [snapshot], shards, context.transport)
+        with (
+            _loaded(source, snapshot, program, shards, context) as reader,
+            _writers(session, shards, replace=CONSENT in context.allowed) as writers,
+        ):
+            _write(snapshot, reader, writers, context)
+    return _step(snapshot)
+
+
+def _step(snapshot: ShardSnapshot) -> RestoreShard:
+    return RestoreShard(snapshot.shard, snapshot.counts.keys, snapshot.size)
 
 
 @contextmanager
-def loaded_snapshot(program: Path, file: Path) -> Iterator[Transport]:
-    """Provide the connection to a throw-away server with the data of a snapshot."""
-    with SnapshotServer(program, file) as snapshot:
-        reader = RespTransport(snapshot, connect=snapshot.connect, most_bytes=MOST_BYTES)
-        try:
-            snapshot.await_loaded(reader, RealClock())
-            yield reader
-        finally:
-            reader.close()
+def _writers(session: Session, shards: Sequence[ShardState], *, replace: bool) -> Iterator[list[KeyWriter]]:
+    with ExitStack() as streams:
+        writers = []
+        for shard in shards:
+            try:
+                stream = streams.enter_context(closing(connect(session, shard.primary)))
+            except OSError as error:
+                raise failed(f"{shard.primary} does not answer: {error}") from error
+            writers.append(KeyWriter(shard, CommandStream(stream), replace))
+        yield writers
 
 
-def is_restored(session: Session, transport: Transport) -> bool:
-    """Return whether every shard has keys, and no restore into the cluster was interrupted.
-
-    A shard without keys may have lost them in a crash, and with them the note that a restore has begun.
-    """
-    state, owners = _look(session, transport)
-    return all(state.nodes[seat].view.keys for seat in owners) and not _note(("GET", RESTORING), owners, transport)
-
-
-def begin(backup: str, owners: Mapping[Seat, SlotSet], transport: Transport) -> None:
-    """Note in the cluster that the restore of this backup has begun.
-
-    Raises:
-        PlanError: ``restore-unfinished``: the cluster holds a part of another backup.
-    """
-    before = _note(("GET", RESTORING), owners, transport)
-    if isinstance(before, bytes) and (other := before.decode("utf-8", "replace")) != backup:
-        text = f"the cluster holds a part of the backup {other}, and {backup} would be mixed with it"
-        hint = (
-            f"restore {other} to its end: name its folder in from_backup; or give up its data: "
-            f"shardwright remove {ENVIRONMENT} --data confirm_data=NAME"
-        )
-        raise PlanError("restore-unfinished", text, hint=hint)
-    _note(begin_restore(backup), owners, transport)
+@contextmanager
+def _loaded(
+    source: SetReader, snapshot: ShardSnapshot, program: Path, shards: Sequence[ShardState], context: RunContext
+) -> Iterator[Transport]:
+    """Provide a throw-away server with a snapshot whose values the cluster can read, and report the step."""
+    context.progress(ProgressEvent(Moment.STARTED, str(_step(snapshot))))
+    with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
+        if context.lock is not None:
+            context.lock.require()
+        _require_readable(reader, shards, context.transport)
+        yield reader
+    context.progress(ProgressEvent(Moment.FINISHED, str(_step(snapshot))))
 
 
-def _note(command: Command, owners: Mapping[Seat, SlotSet], transport: Transport) -> Reply:
-    """Read or change the note that a restore has begun. Return the reply."""
-    seat = next(seat for seat, slots in owners.items() if slot_of(RESTORING.encode()) in slots)
-    answer = transport.ask({seat: (command,)}, timeout=SECONDS)[seat]
-    reply = ReplyError(answer.detail) if isinstance(answer, Silence) else answer[0]
-    if isinstance(reply, ReplyError):
-        hint = f"see its log, and its state: shardwright status {ENVIRONMENT}"
-        raise ApplyError("restore-failed", f"{seat} refuses {command[0]!s}: {reply.message}", hint=hint)
-    return reply
-
-
-def _load_functions(steps: tuple[LoadFunctions, ...], reader: Transport, writer: Transport, *, replace: bool) -> None:
-    """Load the function libraries. Every shard has the same ones, so one snapshot has them all."""
-    if not steps:
+def _require_readable(reader: Transport, shards: Sequence[ShardState], transport: Transport) -> None:
+    _, rows = next(read_keys(reader), (0, []))
+    if not rows:
         return
-    told = reader.ask({SEAT: (LIST_FUNCTIONS,)}, timeout=SECONDS)[SEAT]
-    codes = {} if isinstance(told, Silence) else read_libraries(told[0])
-    commands = [load_function(code, replace=replace) for code in codes.values()]
-    answers = writer.ask({step.node: commands for step in steps}, timeout=SECONDS)
-    for seat, answer in answers.items():
-        refused = (
-            [answer.detail] if isinstance(answer, Silence) else [r.message for r in answer if isinstance(r, ReplyError)]
-        )
-        if refused:
-            hint = f"see its log, and its state: shardwright status {ENVIRONMENT}"
-            raise ApplyError("restore-failed", f"{seat} did not load the functions: {refused[0]}", hint=hint)
+    seat, value = note_keeper(shards), min((value for _, _, value in rows), key=len)
+    answer = transport.ask({seat: [try_value(value)]}, timeout=SECONDS)[seat]
+    if not isinstance(answer, Silence) and isinstance(said := answer[0], ReplyError) and "payload" in said.message:
+        text = f"{seat} can't read the values of the engine on this machine: {said.message}; nothing was written"
+        hint = "install the cluster's engine on this machine, and name its server: --server /usr/bin/valkey-server"
+        raise PlanError("restore-engine-older", text, hint=hint)
 
 
-def _prove(session: Session, backup: BackupSet, transport: Transport, *, noted: bool) -> None:
-    """Check that all keys without a time to live are there, and that every primary has the functions.
+def _write(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWriter], context: RunContext) -> None:
+    limit, step = BandwidthLimit(context.clock, context.bytes_per_second), _step(snapshot)
+    progress = spaced(context.progress, context.clock.now)
 
-    `noted`: there is one more key, the note that a restore has begun.
+    def sent(keys: int, size: int) -> None:
+        progress(ProgressEvent(Moment.WAITING, str(step), "", keys, step.keys))
+        limit.spend(size)
 
-    Raises:
-        ApplyError: ``restore-incomplete``.
-    """
-    state, owners = _look(session, transport)
-    keys = sum(state.nodes[seat].view.keys for seat in owners) - noted
-    least = backup.keys - backup.expiring
-    faults = [f"{seat} lacks functions" for seat in owners if state.nodes[seat].view.functions != backup.functions]
-    if not least <= keys <= backup.keys:
-        faults.append(f"the cluster has {keys:,} keys, wanted {least:,} to {backup.keys:,}")
-    if faults:
-        hint = "check maxmemory-policy, and that no client writes yet; then restore into a new cluster"
-        raise ApplyError("restore-incomplete", f"the restore is not complete: {'; '.join(faults)}", hint=hint)
+    found, wanted = restore_keys(reader, snapshot.slots, writers, sent), step.keys - snapshot.counts.expiring
+    if found < wanted:
+        raise failed(f"{snapshot.file} has {found:,} keys without a time to live, and its manifest says {wanted:,}")
+
+
+def _save(steps: Sequence[SaveSnapshot], plan: RestorePlan, context: RunContext) -> None:
+    """Save the data, so that a crash does not bring back a snapshot with half of it."""
+    phase = Phase("save", (), Until.WHOLE, SECONDS * len(steps) + plan.backup.size / SLOWEST)
+    for seat, why in save_snapshots([step.node for step in steps], phase, context).items():
+        raise failed(f"{seat} has the data, but did not save it: {why}")

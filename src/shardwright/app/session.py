@@ -55,11 +55,13 @@ class Options:
     Attributes:
         allow: names of allowed hazards.
         restart: whether servers may be restarted if that is needed and safe.
-        bytes_per_second: limit for the data that slot moves send; None: no limit.
+        bytes_per_second: limit for the data that slot moves, backups and restores send; None: no limit.
         even_primaries: whether to spread primaries evenly.
         primary: the server that must be the primary after the run; empty: any server.
         saved_plan: a saved plan that this run carries out.
         reports: directory of the records, on the control machine.
+        identity: the private key that decrypts backups.
+        signers: the keys of which one must have signed a backup; None: backups need no signature.
     """
 
     allow: tuple[str, ...] = ()
@@ -69,6 +71,8 @@ class Options:
     primary: str = ""
     saved_plan: SavedPlan | None = None
     reports: Path = Path("reports")
+    identity: Path | None = None
+    signers: Path | None = None
 
 
 Progresses = Callable[[], AbstractContextManager[Progress]]

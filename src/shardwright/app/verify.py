@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from shardwright.app.run_and_record import Done, carry_out
 from shardwright.app.session import Session
+from shardwright.model.report import Finding, Severity
+from shardwright.model.wire import Silence
+from shardwright.modes.mode import RunResult
+from shardwright.modes.run_context import RunContext
+from shardwright.server.commands import RESTORING
 
 
 def verify(session: Session) -> Done:
@@ -17,4 +22,17 @@ def verify(session: Session) -> Done:
         from shardwright.app.recovery import recovery_findings  # rarely needed
 
         session.found += recovery_findings(spec.name, spec.backup)
-    return carry_out(session, lambda context, told: session.mode.verify(context, extra_findings=told))
+
+    def work(context: RunContext, told: tuple[Finding, ...]) -> RunResult:
+        return session.mode.verify(context, extra_findings=(*told, *_half_restored(session, context)))
+
+    return carry_out(session, work)
+
+
+def _half_restored(session: Session, context: RunContext) -> tuple[Finding, ...]:
+    """Return an error if a server has the note that a restore has begun."""
+    asked = dict.fromkeys(session.mode.servers.nodes, (("EXISTS", RESTORING),))
+    if not any(not isinstance(a, Silence) and a[0] == 1 for a in context.transport.ask(asked, timeout=2.0).values()):
+        return ()
+    text, hint = "a restore has begun and not ended, so keys are missing", "run the same restore again: it continues"
+    return (Finding("restore-unfinished", Severity.ERROR, session.environment.spec.name, text, hint),)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
@@ -12,13 +12,14 @@ from shardwright.model.wording import count, size
 
 @dataclass(frozen=True, slots=True)
 class CopyShard:
-    """Make a snapshot of a shard on `node` and download it. `memory` is the size of its data there, in bytes."""
+    """Make a snapshot of a shard on `node` and download it. For `memory` and `databases`, see `ShardSnapshot`."""
 
     node: Seat
     shard: str
     replica: bool
     keys: int
     memory: int
+    databases: int = 1
 
     def __str__(self) -> str:
         role = "replica" if self.replica else "primary: no replica is in sync"
@@ -49,6 +50,16 @@ class LoadFunctions:
 
 
 @dataclass(frozen=True, slots=True)
+class SaveSnapshot:
+    """Make a primary save the restored data to its disk."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"save a snapshot on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
 class SnapshotCounts:
     """What the engine's own check tool counted in a snapshot: keys, keys with an expiry, and function libraries."""
 
@@ -59,7 +70,18 @@ class SnapshotCounts:
 
 @dataclass(frozen=True, slots=True)
 class ShardSnapshot:
-    """The snapshot of one shard. `file` is its name in the set's folder, `node` the server that made it."""
+    """The snapshot of one shard.
+
+    Attributes:
+        shard, slots, epoch: see `ShardState`.
+        node: the server that made it.
+        file, size, sha256: its name in the set's folder, its bytes there, and their checksum.
+        counts: what it holds.
+        made: it has all writes from before this time; ISO 8601 in UTC, to the second.
+        memory: bytes that the server used.
+        databases: how many numbered databases its keys need.
+        keys_per_slot: keys without an expiry in each of `slots`, counted in a throw-away server; empty if not counted.
+    """
 
     shard: str
     slots: SlotSet
@@ -68,6 +90,11 @@ class ShardSnapshot:
     size: int
     sha256: str
     counts: SnapshotCounts
+    made: str = ""
+    epoch: int = 0
+    memory: int = 0
+    databases: int = 1
+    keys_per_slot: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,12 +104,13 @@ class BackupSet:
     Attributes:
         name: name of its folder.
         cluster: the cluster's name.
-        made: when the last snapshot was complete; ISO 8601 in UTC, to the second.
+        made: the set has all writes from before this time; ISO 8601 in UTC, to the second.
         product, version: product and version of the servers.
         tool_version: version of shardwright.
         shards: one snapshot for each shard; together they cover all 16,384 slots.
         functions: function libraries: name to SHA-256 of the code.
-        users: the lines of ACL LIST, in which passwords are hashed.
+        users: the names of the users.
+        files: the files beside the snapshots: name to SHA-256.
     """
 
     name: str
@@ -94,6 +122,7 @@ class BackupSet:
     shards: tuple[ShardSnapshot, ...]
     functions: Mapping[str, str]
     users: tuple[str, ...]
+    files: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def keys(self) -> int:
@@ -109,3 +138,6 @@ class BackupSet:
     def size(self) -> int:
         """Size of all snapshots in bytes."""
         return sum(shard.size for shard in self.shards)
+
+    def __str__(self) -> str:
+        return f"{count(self.keys, 'key')} of {count(len(self.shards), 'shard')}, {size(self.size)}"

@@ -6,6 +6,7 @@ can record, compare and replay events, and a run needs no context managers.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
@@ -48,3 +49,16 @@ class Progress(Protocol):
 
 def no_progress(event: ProgressEvent) -> None:
     """Ignores all events."""
+
+
+def spaced(progress: Progress, now: Callable[[], float], seconds: float = 2.0) -> Progress:
+    """Passes on one event in so many `seconds` of the clock `now`, and drops the others."""
+    last = now()
+
+    def tell(event: ProgressEvent) -> None:
+        nonlocal last
+        if now() - last >= seconds:
+            last = now()
+            progress(event)
+
+    return tell

@@ -20,6 +20,7 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
+from shardwright.model.shard_state import ShardState
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Fault, Load, Transport
 from shardwright.server.host_drift import HostDrift
@@ -156,6 +157,13 @@ class Mode(Protocol):
         Raises:
             ShardwrightError: the deploy failed. If it finishes with an unhealthy deployment, the report says so
                 instead.
+        """
+
+    def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
+        """Find the servers that have each part of the data now. Together, the shards have all slots. Changes nothing.
+
+        Raises:
+            PlanError: ``slots-unsettled``: a primary is missing, a slot is moving, or the servers disagree.
         """
 
     def status(self, context: RunContext) -> Report:

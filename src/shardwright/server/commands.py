@@ -14,9 +14,11 @@ from shardwright.model.wire import Command, Reply
 FLUSH_ALL: Command = ("FLUSHALL",)
 SAVE_SNAPSHOT: Command = ("BGSAVE",)
 """Starts a snapshot. The server refuses while it writes another one, or rewrites its append-only file."""
-SEND_SNAPSHOT: tuple[Command, ...] = (("REPLCONF", "capa", "eof"), ("REPLCONF", "rdb-only", "1"), ("SYNC",))
+SEND_SNAPSHOT: tuple[Command, ...] = (("REPLCONF", "rdb-only", "1"), ("SYNC",))
 """Makes the server create a snapshot and send it over this connection, and nothing after it. Send each command only
 after the answer to the previous one."""
+DISKLESS: Command = ("REPLCONF", "capa", "eof")
+"""Before `SEND_SNAPSHOT`: lets the fork send the snapshot. Otherwise, it saves a file, and the server sends that."""
 REWRITE_AOF: Command = ("BGREWRITEAOF",)
 """Starts a new append-only file from the data in memory. If the server is saving a snapshot, it does so afterwards."""
 FLUSH_FUNCTIONS: Command = ("FUNCTION", "FLUSH", "SYNC")
@@ -49,16 +51,21 @@ def begin_restore(backup: str) -> Command:
     return ("SET", RESTORING, backup)
 
 
-def restore_key(key: bytes, expires: int, value: bytes, *, replace: bool = False) -> Command:
-    """Create a key.
+def packed_restores(rows: Iterable[tuple[bytes, bytes, bytes]], *, replace: bool) -> list[bytes]:
+    """Create keys. There may be millions, so these commands are already encoded in the Redis protocol.
 
     Args:
-        key: name of the key.
-        expires: when it expires, in Unix milliseconds; 0: never.
-        value: the value as DUMP returns it.
-        replace: replace the key if it exists. Otherwise, the server refuses.
+        rows: each key; when it expires, as digits of Unix milliseconds (0: never); and its value as DUMP returns it.
+        replace: replace a key if it exists. Otherwise, the server refuses.
     """
-    return ("RESTORE", key, expires, value, "ABSTTL", *(("REPLACE",) if replace else ()))
+    form = b"$7\r\nRESTORE\r\n" + b"$%d\r\n%b\r\n" * 3 + b"$6\r\nABSTTL\r\n"
+    form = b"*6\r\n" + form + b"$7\r\nREPLACE\r\n" if replace else b"*5\r\n" + form
+    return [form % (len(key), key, len(expires), expires, len(value), value) for key, expires, value in rows]
+
+
+def try_value(value: bytes) -> Command:
+    """Make the server that keeps `RESTORING` read a value of DUMP. It has expired, so the server does not keep it."""
+    return ("RESTORE", f"{{{RESTORING}}}:trial", 1, value, "ABSTTL")
 
 
 def config_set(name: str, value: str | Secret) -> Command:

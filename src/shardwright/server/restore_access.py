@@ -10,6 +10,7 @@ import hashlib
 import hmac
 from dataclasses import replace
 
+from shardwright.engines.acl_roles import Role
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.secret import Secret
@@ -25,7 +26,8 @@ def closed(security: Security, cluster: str) -> Security:
     Raises:
         PlanError: ``restore-needs-password``: the cluster is open to everyone.
     """
-    return Security(_password(security, cluster))
+    watching = tuple(user for user in security.others if user.role is Role.EXPORTER)  # they can read no key
+    return Security(_password(security, cluster), users=watching)
 
 
 def opening(security: Security, cluster: str) -> Security:
@@ -45,7 +47,7 @@ def _password(security: Security, cluster: str) -> Secret:
         text = "the cluster has no password, so clients could read and write while the backup is restored"
         hint = (
             "add security.password to cluster.yml; or deploy, keep clients out yourself, and run: "
-            f"shardwright restore {ENVIRONMENT} --from FOLDER"
+            f"shardwright restore {ENVIRONMENT} --from FOLDER --allow serves-partial-data"
         )
         raise PlanError("restore-needs-password", text, hint=hint)
     digest = hmac.new(login.password.reveal().encode(), f"restore {cluster}".encode(), hashlib.sha256)

@@ -7,21 +7,26 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from shardwright.errors import ShardwrightError
 from shardwright.frontends.cli.backup_schedule import Scheduled, metrics, schedule
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 
 if TYPE_CHECKING:
-    from shardwright.app.session import Session
+    from shardwright.app.session import Options, Session
     from shardwright.model.progress import Progress
 
 FOLDER = click.Path(file_okay=False, path_type=Path)
+FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+_identity_option = click.option("--identity", type=FILE, help="Private key that decrypts the backup.")
+_signers_option = click.option("--signers", type=FILE, help="Refuse a backup that none of these ssh keys has signed.")
+_bandwidth_option = click.option("--bandwidth", metavar="SIZE", help="Limit for each second, such as 50mb.")
 _server_option = click.option(
     "--server",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=FILE,
     help="Server program on this machine that reads the snapshots. Default: the bundled Valkey.",
 )
 
@@ -45,17 +50,22 @@ def _progress() -> Iterator[Progress]:
 
 
 @contextmanager
-def _session(environment: str, *, restores: bool = False) -> Iterator[Session]:
+def _session(environment: str, options: Options, *, restores: bool = False) -> Iterator[Session]:
     from shardwright.app.platforms import open_platform
     from shardwright.app.session import Session
+    from shardwright.model.option_words import for_apply
     from shardwright.model.run import Command
 
     loaded = read_environment(find_file(environment))
-    with open_platform(loaded, lock=True, restart=not restores, say=lambda text: click.echo(text, err=True)) as (
+    with open_platform(loaded, lock=True, restart=True, say=lambda text: click.echo(text, err=True)) as (
         there,
         platform,
     ):
-        yield Session(there, platform, Command.RESTORE if restores else Command.BACKUP, progress=_progress)
+        try:
+            yield Session(there, platform, Command.RESTORE if restores else Command.BACKUP, options, _progress)
+        except ShardwrightError as error:
+            error.reword(for_apply)
+            raise
 
 
 @click.group(
@@ -72,22 +82,28 @@ def backup() -> None:
 @click.option("--to", "directory", type=FOLDER, help="Directory of the backups. Default: backup.to in cluster.yml.")
 @click.option("--dry", is_flag=True, help="Show which servers would be copied; change nothing.")
 @click.option("--keep", metavar="N", type=click.IntRange(min=1), help="Then delete all but the newest N backups.")
+@click.option("--resume", is_flag=True, help="Complete the last backup, if it was interrupted.")
+@click.option("--recipients", type=FILE, help="Encrypt with age for the public keys in this file.")
+@click.option("--signing-key", type=FILE, help="Sign the manifest with this private ssh key.")
+@click.option("--group", metavar="NAME", default="", help="Let this group read the backup.")
+@click.option("--copy-to", metavar="PLACE", default="", help="Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH.")
+@_bandwidth_option
 @_server_option
 @exits_with_code
-def create(environment: str, directory: Path, dry: bool, keep: int | None, server: Path | None) -> None:
+def create(environment: str, dry: bool, bandwidth: str | None, **wanted: Any) -> None:
     """Copy a snapshot of every shard to a new folder in DIR. Clients can go on writing."""
-    from shardwright.app.backup import back_up, plan_backup
-    from shardwright.model.wording import count, size
+    from shardwright.app.backup import BackupOptions, back_up, plan_backup
+    from shardwright.app.run_options import read_bandwidth
+    from shardwright.app.session import Options
 
-    with _session(environment) as session:
+    with _session(environment, Options(bytes_per_second=read_bandwidth(bandwidth) if bandwidth else None)) as session:
         if dry:
             with session.context() as context:
+                session.find_servers(context.progress)
                 click.echo("\n".join(map(str, plan_backup(session, context.transport).steps)))
             return
-        folder, made = back_up(session, directory, server, keep)
-    click.echo(
-        f"backed up {count(made.keys, 'key')} of {count(len(made.shards), 'shard')}, {size(made.size)}: {folder}"
-    )
+        folder, made = back_up(session, BackupOptions(**wanted))
+    click.echo(f"backed up {made}: {folder}")
 
 
 @backup.command("list")
@@ -117,14 +133,19 @@ def list_backups(directory: Path, as_json: bool) -> None:
 @backup.command("check")
 @click.argument("folder", metavar="FOLDER", type=FOLDER)
 @_server_option
+@_identity_option
+@_signers_option
 @exits_with_code
-def check(folder: Path, server: Path | None) -> None:
+def check(folder: Path, server: Path | None, identity: Path | None, signers: Path | None) -> None:
     """Load the backup in FOLDER into a throw-away server on this machine, and count its keys."""
     from shardwright.app.check_backup import check_backup
     from shardwright.model.wording import count
+    from shardwright.storage.control.set_reader import open_set
 
+    source = open_set(folder, identity, signers)
     with _progress() as progress:
-        made = check_backup(folder, progress, server)
+        check_backup(source, progress, server)
+    made = source.backup
     click.echo(f"good: {count(len(made.shards), 'shard')}, {count(made.keys, 'key')}, made {made.made}")
 
 
@@ -136,15 +157,17 @@ def check(folder: Path, server: Path | None) -> None:
 @click.option("--json", "as_json", is_flag=True, help="Print the report as JSON.")
 @click.option("--reports", type=click.Path(file_okay=False, path_type=Path), default=Path("reports"), show_default=True)
 @_server_option
+@_identity_option
+@_signers_option
 @exits_with_code
-def drill(environment: str, place: Path, as_json: bool, reports: Path, server: Path | None) -> None:
+def drill(environment: str, place: Path, as_json: bool, reports: Path, server: Path | None, **keys: Any) -> None:
     """Restore the newest backup into a throw-away cluster on this machine, and verify it."""
     from shardwright.app.backup_drill import drill_backup
     from shardwright.app.session import Options
     from shardwright.frontends.cli.cluster import show
 
     loaded = read_environment(find_file(environment), passwords=False)
-    show(drill_backup(loaded, place, Options(reports=reports), _progress, server), reports, as_json=as_json)
+    show(drill_backup(loaded, place, Options(reports=reports, **keys), _progress, server), reports, as_json=as_json)
 
 
 @backup.command("delete")
@@ -161,31 +184,55 @@ def delete(folder: Path) -> None:
 
 @click.command()
 @environment_argument
-@click.option("--from", "folder", metavar="FOLDER", type=FOLDER, required=True, help="Folder of one backup.")
-@click.option("--shard", metavar="NAME", help="Write only the keys of this shard that the cluster lacks.")
+@click.option("--from", "place", metavar="DIR", type=FOLDER, required=True, help="Directory of backups, or one backup.")
+@click.option("--shard", metavar="NAME", help="Write only the keys of this shard that the running cluster lacks.")
+@click.option("--allow", multiple=True, metavar="HAZARD", help="Allow this hazard. May be repeated.")
+@click.option("--data", multiple=True, metavar="NAME=VALUE", help="An option of the deploy. May be repeated.")
 @click.option("--dry", is_flag=True, help="Show what would be written; change nothing.")
+@_bandwidth_option
 @_server_option
+@_identity_option
+@_signers_option
 @exits_with_code
-def restore(environment: str, folder: Path, shard: str | None, dry: bool, server: Path | None) -> None:
-    """Write a backup into an empty cluster. Deploy the cluster first, and let clients in afterwards.
+def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, ...], dry: bool, **more: Any) -> None:
+    """Deploy a new cluster with the data of a backup. Clients can't log in before all data is there.
 
-    With --shard, the cluster may have other data, and clients may go on. Keys that exist stay as they are. Keys that were
-    deleted after the backup come back.
+    With --shard or --allow serves-partial-data, write into a cluster that runs. Clients see the keys arrive.
     """
-    from shardwright.app.restore import plan_restore, restore_shard
-    from shardwright.app.restore import restore as restoring
-    from shardwright.model.wording import count
+    from shardwright.app.pyinfra_data_options import read_options
+    from shardwright.app.rebuild import CONSENT
+    from shardwright.app.session import Options
+    from shardwright.frontends.cli.hosts import deploy
 
+    given = dict(word.partition("=")[::2] for word in more.pop("data"))
+    allowed = ",".join(filter(None, (*allow, given.get("allow"))))
+    given |= {name: str(value) for name, value in {"from_backup": place, "allow": allowed, **more}.items() if value}
+    options = read_options(Options(), given)
+    if shard is None and CONSENT not in options.allow:
+        data = [f"{name}={value}" for name, value in given.items()]
+        click.get_current_context().invoke(deploy, environment=environment, dry=dry, limits=(), data=data)
+        return
     if shard is not None and dry:
         raise click.UsageError("--dry shows a restore of all shards: leave out --shard")
-    with _session(environment, restores=True) as session:
-        if shard is not None:
-            step = restore_shard(session, folder, shard, server)
-            click.echo(f"restored {shard}: {count(step.keys, 'key')}. The cluster kept those that it still had")
-            return
-        if dry:
-            with session.context() as context:
-                click.echo("\n".join(map(str, plan_restore(session, folder, context.transport).steps)))
-            return
-        done = restoring(session, folder, server)
-    click.echo(f"restored {count(done.backup.keys, 'key')} of {done.backup.name} to {count(len(done.owners), 'shard')}")
+    with _session(environment, options, restores=True) as session:
+        click.echo(_restore_running(session, place, shard, more["server"], dry=dry))
+
+
+def _restore_running(session: Session, place: Path, shard: str | None, server: Path | None, *, dry: bool) -> str:
+    """Restores into a cluster that runs, and returns the result as text."""
+    from shardwright.app import restore as restoring
+    from shardwright.model.wording import count
+    from shardwright.storage.control.backup_directory import find_set
+
+    source = restoring.open_backup(find_set(place, session.environment.spec.name), session.options)
+    if shard is not None:
+        step = restoring.restore_shard(session, source, shard, server)
+        return f"restored {shard} of {source.backup.name}: {count(step.keys, 'key')}"
+    for finding in restoring.omissions(source, session.environment.spec):
+        session.warn(finding.message)
+    if dry:
+        with session.context() as context:
+            session.find_servers(context.progress)
+            return "\n".join(map(str, restoring.plan_restore(session, source.backup, context.transport).steps))
+    done = restoring.restore(session, source, server)
+    return f"restored {count(done.backup.keys, 'key')} of {done.backup.name} to {count(len(done.targets), 'shard')}"

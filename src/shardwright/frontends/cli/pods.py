@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import closing
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 
 from shardwright.errors import unchanged
-from shardwright.frontends.cli.cluster import plan, run
+from shardwright.frontends.cli.cluster import plan, run, show
 from shardwright.frontends.cli.command_run import find_file, read_environment
 
+if TYPE_CHECKING:
+    from shardwright.app.session import Options
+
 _DEPLOY = ("allow", "bandwidth", "primary", "rebalance_primaries", "reports", "restart")
+_RESTORE = ("from_backup", "identity", "server", "signers")
 _REMOVE = ("allow", "confirm_data", "reports")
 _DRILL = ("confirm_drill", "drill", "drill_target", "reports")
 
@@ -35,12 +40,30 @@ def deploy_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Seq
     from shardwright.model.run import Command
 
     with unchanged():
-        given = _given(data, _DEPLOY, limits)
+        given = _given(data, (*_DEPLOY, *_RESTORE), limits)
         options = read_options(Options(reports=Path(given.get("reports", "reports"))), given)
+    if "from_backup" in given:
+        _rebuild_pods(environment, given, options, dry=dry)
     if dry:
         click.get_current_context().invoke(plan, environment=environment, full=True, even=options.even_primaries)
         sys.exit(0)
     run(environment, Command.DEPLOY, False, options, deploy, restart=True)
+
+
+def _rebuild_pods(environment: str, given: Mapping[str, str], options: Options, *, dry: bool) -> NoReturn:
+    """Deploys new pods with the data of a backup, and exits."""
+    from shardwright.app.pyinfra_data_options import read_path
+    from shardwright.app.rebuild import prepare
+    from shardwright.app.rebuild_pods import rebuild_pods
+    from shardwright.report import terminal
+
+    loaded = read_environment(find_file(environment))
+    rebuild = prepare(loaded, Path(given["from_backup"]), read_path(given, "server"), options)
+    if dry:
+        click.echo(f"would restore {rebuild.source.folder}: {rebuild.source.backup}")
+        sys.exit(0)
+    done = rebuild_pods(rebuild, options, lambda: closing(terminal.progress_to(sys.stderr)))
+    show(done, options.reports, as_json=False)
 
 
 def remove_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Sequence[str]) -> NoReturn:

@@ -19,6 +19,8 @@ from shardwright.platforms.hosts.removal import Removal
 def cluster() -> None:
     """The main deploy: turns bare hosts into a proved cluster. On Kubernetes, one operation does everything."""
     if not run_of(current_host()[1]).hosts:
+        if host.data.get("from_backup") is not None:
+            _restore()
         form.form(name="Make the pods, form and verify the cluster")
         return
     operations.lock(name="Take the cluster's lock")
@@ -39,6 +41,9 @@ def _restore() -> None:
     """Turns hosts without data into a cluster with the data of a backup. Clients can't log in yet."""
     from shardwright.frontends.pyinfra import rebuild  # most deploys don't need its imports
 
+    if not run_of(current_host()[1]).hosts:
+        rebuild.fill(name="Make the pods and restore the backup")
+        return
     rebuild.check_hosts(name="Check that the hosts have no data")
     for stage in host.loop(Stage):  # type: ignore[no-untyped-call]
         operations.bring(name=stage.value, stage=stage)

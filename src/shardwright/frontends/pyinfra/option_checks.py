@@ -17,7 +17,7 @@ from pyinfra.api.inventory import Inventory
 
 from shardwright.app import run_options
 from shardwright.app.plan_file import load_saved_plan
-from shardwright.app.pyinfra_data_options import read_options
+from shardwright.app.pyinfra_data_options import read_options, read_path
 from shardwright.errors import PlanError
 from shardwright.frontends.pyinfra.run_state import Run
 from shardwright.model.run import Command
@@ -41,6 +41,7 @@ NAMES = frozenset(
         "reports",
         "restart",
         "server",
+        *("to", "copy_to", "group", "recipients", "resume", "signing_key", "identity", "signers"),
     ]
 )
 """The names that shardwright accepts in ``--data``."""
@@ -79,7 +80,11 @@ def read(
     _refuse_order(words)
     _refuse_limits(words, inventory, limit)
     plan = given.get("plan")
-    if plan is not None and run.command is Command.DEPLOY:
+    if any(Path(word).name == "restore.py" for word in words):
+        _directory(given, "from_backup")
+    if run.command is Command.BACKUP:
+        _prepare_backup(run, given)
+    elif plan is not None and run.command is Command.DEPLOY:
         saved_plan = load_saved_plan(Path(str(plan)), run.environment.path, run.environment.spec)
         run.options = replace(run.options, saved_plan=saved_plan)
     elif "from_backup" in given and run.command is Command.DEPLOY:
@@ -93,14 +98,38 @@ def read(
         run.drill_target = str(given.get("drill_target", ""))
 
 
+def _directory(given: Mapping[str, object], name: str) -> Path:
+    """The directory of the backups, without which the script makes no sense."""
+    if (path := read_path(given, name)) is None:
+        raise PlanError("option-refused", "the directory of the backups is missing", hint=f"--data {name}=DIRECTORY")
+    return path
+
+
+def _prepare_backup(run: Run, given: Mapping[str, object]) -> None:
+    from shardwright.app.backup import BackupOptions  # most runs don't need its imports
+
+    keep = str(given.get("keep", ""))
+    if keep and not (keep.isdecimal() and int(keep)):
+        raise PlanError("keep-invalid", f"keep is {keep!r}, wanted 1 or more backups", hint="--data keep=7")
+    run.backup = BackupOptions(
+        _directory(given, "to"),
+        read_path(given, "server"),
+        int(keep) if keep else None,
+        run_options.read_switch("resume", given.get("resume", "no")),
+        read_path(given, "recipients"),
+        read_path(given, "signing_key"),
+        str(given.get("group", "")),
+        str(given.get("copy_to", "")),
+    )
+
+
 def _prepare_restore(run: Run, given: Mapping[str, object], limit: Sequence[Host] | None) -> None:
     """Chooses the backup, and keeps clients out until it is restored."""
     from shardwright.app.rebuild import prepare  # most runs don't need its imports
 
     if limit is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
-    server = Path(str(given["server"])) if "server" in given else None
-    run.rebuild = prepare(run.environment, Path(str(given["from_backup"])), server)
+    run.rebuild = prepare(run.environment, _directory(given, "from_backup"), read_path(given, "server"), run.options)
     run.use(run.rebuild.closed)
 
 

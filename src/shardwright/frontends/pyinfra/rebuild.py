@@ -6,6 +6,7 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 
 from shardwright.app import rebuild as rebuilding
+from shardwright.app.rebuild_pods import fill_pods
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, preview_errors, succeed
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
@@ -20,7 +21,7 @@ def check_hosts() -> Commands:
         return
     assert run.rebuild is not None
     try:
-        run.rebuild.complete = rebuilding.is_complete(run.hosts.values())
+        run.rebuild.complete = rebuilding.is_complete(run.session, run.hosts.values())
     except ShardwrightError as error:
         preview_errors(run, host, [error])
         run.error = error if state.is_executing else None
@@ -40,10 +41,12 @@ def fill() -> Commands:
         return
     assert run.rebuild is not None
     if not state.is_executing:
-        host.log(f"would restore {run.rebuild.folder}")
+        host.log(f"would restore {run.rebuild.source.folder}")
         return
     try:
-        if not run.rebuild.complete:
+        if not run.hosts:
+            fill_pods(run.rebuild, run.options, run.session.progress)
+        elif not run.rebuild.complete:
             rebuilding.fill(run.session, run.rebuild)
         run.use(run.rebuild.opening)
     except ShardwrightError as error:

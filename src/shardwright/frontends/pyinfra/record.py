@@ -10,6 +10,8 @@ from shardwright.model.run import Command
 
 _SCRIPTS = {
     "cluster.py": Command.DEPLOY,
+    "restore.py": Command.DEPLOY,
+    "backup.py": Command.BACKUP,
     "verify.py": Command.VERIFY,
     "remove.py": Command.REMOVE,
     "drift.py": Command.DRIFT,

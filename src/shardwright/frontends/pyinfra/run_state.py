@@ -43,6 +43,7 @@ from shardwright.report import terminal
 from shardwright.spec.model import HostSpec, Transport
 
 if TYPE_CHECKING:
+    from shardwright.app.backup import BackupOptions
     from shardwright.app.rebuild import Rebuild
 
 
@@ -69,6 +70,7 @@ class Run:
         keep: number of unused versions that `prune` keeps.
         drill: what a drill breaks; None if the run is not a drill.
         drill_target: name of the target; empty to let the drill choose.
+        backup: the backup that this run makes; None if it makes none.
         rebuild: the backup that this deploy restores; None if it restores none.
         lock: the cluster's lock, once it is taken.
         undo: repairs what a drill broke; must be called before the process ends. None if nothing is broken.
@@ -89,6 +91,7 @@ class Run:
     keep: int = KEPT
     drill: DrillKind | None = None
     drill_target: str = ""
+    backup: BackupOptions | None = None
     rebuild: Rebuild | None = None
     lock: Lock | None = None
     undo: Callable[[], None] | None = None
@@ -134,8 +137,9 @@ class Run:
         from shardwright.app.kubernetes_platform import open_pods  # runs on hosts don't need its imports
 
         deploys = self.command is Command.DEPLOY
+        lock = deploys or self.command is Command.BACKUP
         return self._open.enter_context(
-            open_pods(self.environment, lock=deploys, restart=True, creates_pods=deploys, allowed=self.options.allow)
+            open_pods(self.environment, lock=lock, restart=True, creates_pods=deploys, allowed=self.options.allow)
         )
 
     def _hosts(self) -> Platform:

@@ -17,7 +17,9 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
+from shardwright.model.shard_state import ShardState
 from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
+from shardwright.modes.cluster.control.observe import read_fitted_state
 from shardwright.modes.cluster.control.run import (
     PlanPreview,
     RunResult,
@@ -34,6 +36,7 @@ from shardwright.modes.cluster.verify import verify
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
+from shardwright.ports import Transport
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec
 
@@ -108,6 +111,12 @@ class ClusterMode:
             extra_findings=extra_findings,
             saved_plan=saved_plan,
         )
+
+    def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
+        """See `Mode.settled_shards`."""
+        from shardwright.modes.cluster.settled_shards import settled_shards
+
+        return settled_shards(*read_fitted_state(self.topology, transport))
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""

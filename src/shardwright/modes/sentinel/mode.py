@@ -12,6 +12,7 @@ from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
+from shardwright.model.shard_state import ShardState
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
@@ -21,6 +22,7 @@ from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.processes import processes
 from shardwright.modes.sentinel.topology import Topology, place
 from shardwright.modes.sentinel.verify import verify
+from shardwright.ports import Transport
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec
 
@@ -100,6 +102,12 @@ class SentinelMode:
         return run.deploy(
             self._reached(context), context, saved_plan, canary=self.spec.canary, extra_findings=extra_findings
         )
+
+    def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
+        """See `Mode.settled_shards`."""
+        from shardwright.modes.sentinel.settled_shards import settled_shards
+
+        return settled_shards(observe(self.topology, transport))
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""

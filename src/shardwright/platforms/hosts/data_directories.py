@@ -45,8 +45,9 @@ def foreign_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
 
 
 def instances_with_data(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
-    """The servers whose directories hold data that does not come from a restore that was interrupted."""
-    return tuple(i for i in blueprint.servers if state.data_of(i.name).held and i.name not in state.restoring)
+    """The servers that run or have saved data, except those of a restore that was interrupted."""
+    used = (i for i in blueprint.servers if state.data_of(i.name).held or is_running(i, state, blueprint.manager))
+    return tuple(i for i in used if i.name not in state.restoring)
 
 
 def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:

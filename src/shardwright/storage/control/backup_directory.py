@@ -12,20 +12,23 @@ from typing import BinaryIO
 
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.backup import BackupSet
-from shardwright.storage.manifest import MANIFEST, from_json, to_json
+from shardwright.storage.manifest import ENCRYPTED, MANIFEST, SIGNATURE, SPEC, USERS, from_json
 
 _RUN_ID = re.compile(r"-\d{8}T\d{6}Z-[0-9a-f]{4}$")
 """The end of the name of each set."""
+_FILES = (f".{MANIFEST}", SIGNATURE, ".*.done", *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)))
 
 
-def create_set(directory: Path, name: str) -> Path:
+def create_set(directory: Path, name: str, *, shared: bool = False) -> Path:
     """Create the folder of a set below `directory`, which is created too if it is missing.
+
+    With `shared`, other users can enter a new `directory`.
 
     Raises:
         ApplyError: ``backup-not-written``.
     """
     with writing(directory):
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        directory.mkdir(mode=0o755 if shared else 0o700, parents=True, exist_ok=True)
         folder = directory / name
         folder.mkdir(mode=0o700)
         return folder
@@ -41,7 +44,7 @@ def writing(place: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        hint = "free space there, or give another directory with --to; then back up again"
+        hint = "free space there, and back up with --resume; or give another directory with --to"
         text = f"{place}: the backup can't be written: {error.strerror or error}"
         raise ApplyError("backup-not-written", text, hint=hint) from error
 
@@ -51,25 +54,9 @@ def create_file(path: Path) -> BinaryIO:
     return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 
 
-def write_manifest(folder: Path, backup: BackupSet) -> None:
-    """Complete the set with its manifest, durably and in one step. From now on, the set is listed.
-
-    Raises:
-        ApplyError: ``backup-not-written``.
-    """
-    with writing(folder):
-        part = folder / f".{MANIFEST}"
-        with create_file(part) as file:
-            file.write(to_json(backup).encode())
-            file.flush()
-            os.fsync(file.fileno())
-        part.rename(folder / MANIFEST)
-        for place in (folder, folder.parent):
-            _sync(place)
-
-
-def _sync(directory: Path) -> None:
-    opened = os.open(directory, os.O_RDONLY)
+def sync(path: Path) -> None:
+    """Write a file or a directory to its disk."""
+    opened = os.open(path, os.O_RDONLY)
     try:
         os.fsync(opened)
     finally:
@@ -100,8 +87,8 @@ def delete_set(folder: Path) -> None:
         _require_set(folder)
     try:
         (folder / MANIFEST).unlink(missing_ok=True)
-        _sync(folder)
-        for file in (folder / f".{MANIFEST}", *folder.glob("*.rdb")):
+        sync(folder)
+        for file in [file for pattern in _FILES for file in folder.glob(pattern)]:
             file.unlink(missing_ok=True)
         folder.rmdir()
     except OSError as error:
@@ -186,7 +173,8 @@ def list_sets(directory: Path) -> list[tuple[Path, BackupSet | None]]:
     try:
         for folder in sorted(entry for entry in directory.iterdir() if entry.is_dir()):
             try:
-                found.append((folder, read_set(folder)))
+                backup = read_set(folder)
+                found.append((folder, None if is_torn(folder, backup) else backup))
             except PlanError:
                 found.append((folder, None))
     except OSError as error:
@@ -196,27 +184,35 @@ def list_sets(directory: Path) -> list[tuple[Path, BackupSet | None]]:
     return sorted(found, key=lambda row: row[1].made if row[1] else "")
 
 
-def require_intact(folder: Path, backup: BackupSet) -> None:
-    """Compare every file of the set with its checksum.
-
-    Raises:
-        PlanError: ``backup-damaged``; names each shard whose file is missing or differs.
-    """
-    if faults := damage(folder, backup):
-        hint = f"use another backup: shardwright backup list {folder.parent}"
-        raise PlanError("backup-damaged", f"{folder} is damaged: {'; '.join(faults)}", hint=hint)
+def interrupted_set(directory: Path, cluster: str) -> Path | None:
+    """Return the folder of the last set of `cluster`, if that has no manifest."""
+    found = [folder for folder in directory.glob(f"{cluster}-*") if _RUN_ID.sub("", folder.name) == cluster]
+    return max(found) if found and not (max(found) / MANIFEST).exists() else None
 
 
-def damage(folder: Path, backup: BackupSet) -> list[str]:
-    """Return what is wrong with the files of a set, by their checksums."""
-    faults = []
-    for shard in backup.shards:
+def is_torn(folder: Path, backup: BackupSet) -> bool:
+    """Return whether a file of the set is missing, or a snapshot has the wrong size. Reads no file."""
+    try:
+        cut = any((folder / shard.file).stat().st_size != shard.size for shard in backup.shards)
+    except OSError:
+        return True
+    return cut or not all((folder / file).exists() for file in backup.files)
+
+
+def checksum(path: Path) -> str:
+    """Return the SHA-256 of a file, in hexadecimal digits."""
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+def damage(folder: Path, backup: BackupSet) -> dict[str, str]:
+    """Return what is wrong with the files of a set, by their checksums: the name of each damaged file, and a text."""
+    faults = {}
+    files = [(shard.file, shard.sha256, f"{shard.shard}: {shard.file}") for shard in backup.shards]
+    for file, wanted, called in (*files, *((file, wanted, file) for file, wanted in backup.files.items())):
         try:
-            with (folder / shard.file).open("rb") as file:
-                found = hashlib.file_digest(file, "sha256").hexdigest()
+            if (found := checksum(folder / file)) != wanted:
+                faults[file] = f"{called} has sha256 {found[:12]}..., wanted {wanted[:12]}..."
         except OSError as error:
-            faults.append(f"{shard.shard}: {shard.file}: {error.strerror}")
-        else:
-            if found != shard.sha256:
-                faults.append(f"{shard.shard}: {shard.file} has sha256 {found[:12]}..., wanted {shard.sha256[:12]}...")
+            faults[file] = f"{called}: {error.strerror}"
     return faults

@@ -9,12 +9,15 @@ from __future__ import annotations
 import re
 import socket
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
 
+from shardwright.adapters.clock import RealClock
+from shardwright.adapters.resp import RespTransport
 from shardwright.engines.quoting import quote
 from shardwright.errors import ApplyError
 from shardwright.model.backup import SnapshotCounts
@@ -28,10 +31,17 @@ SEAT = Seat("throw-away server", "this machine")
 SLOWEST = 5e6
 """Minimum speed to check or load a snapshot, in bytes per second. Timeouts depend on it."""
 START_SECONDS = 30.0
-PAUSE = 0.05
+PAUSE = 0.02
+MOST_BYTES = 1 << 30
+"""Limit for one answer: a server accepts values of up to 512 MiB."""
 _LONGEST = 80
 """Longest temporary directory that still leaves room for a socket in it. Paths of sockets have at most 107 bytes."""
 _TIED = 'exec 3<&0; "$@" & server=$!; (read -r _ <&3; kill -9 $server) 2>/dev/null & wait $server'
+_MEMORY = (
+    ("/proc/meminfo", r"MemAvailable: +(\d+)", 1024),
+    ("/sys/fs/cgroup/memory.max", r"\d+", 1),
+    ("/sys/fs/cgroup/memory/memory.limit_in_bytes", r"\d+", 1),
+)
 _COUNT = r"\[info\] (\d+) {}\s"
 
 
@@ -39,7 +49,8 @@ def check_snapshot(program: Path, file: Path) -> SnapshotCounts:
     """Check a snapshot with the engine's own program, which verifies its checksum and its structure. Return its counts.
 
     Args:
-        program: the server's binary. The program for the check is in the same directory.
+        program: the server's binary. The program for the check is in the same directory, or is the server itself under
+            that name.
         file: the snapshot.
 
     Raises:
@@ -48,15 +59,21 @@ def check_snapshot(program: Path, file: Path) -> SnapshotCounts:
     words = [str(program.with_name(program.name.replace("-server", "-check-rdb"))), str(file)]
     try:
         done = subprocess.run(
-            words, capture_output=True, text=True, timeout=_limit(file), check=False, errors="replace"
+            words,
+            executable=None if Path(words[0]).exists() else program,
+            capture_output=True,
+            text=True,
+            timeout=_limit(file),
+            check=False,
+            errors="replace",
         )
     except subprocess.TimeoutExpired as error:
         raise _refused(file, f"the check did not finish within {error.timeout:.0f} s") from error
     counts = [re.search(_COUNT.format(noun), done.stdout) for noun in ("keys read", "expires", "functions")]
-    if done.returncode or not all(counts):
+    if done.returncode or not all(counts[:2]):  # Redis 7.0 counts no functions
         said = [line for line in (done.stdout + done.stderr).splitlines() if "AUX FIELD" not in line]
         raise _refused(file, " / ".join(said[-8:]))
-    return SnapshotCounts(*(int(found[1]) for found in counts if found))
+    return SnapshotCounts(*(int(found[1]) if found else 0 for found in counts))
 
 
 @contextmanager
@@ -68,7 +85,10 @@ def tied_server(program: Path, file: Path, settings: Mapping[str, str]) -> Itera
         file: its configuration file, which is written here.
         settings: the directives of the configuration.
     """
-    file.write_text("".join(f"{name} {quote(value)}\n" for name, value in settings.items()), "utf-8")
+    file.write_text(
+        "".join(f"{name} {value if name == 'replicaof' else quote(value)}\n" for name, value in settings.items()),
+        "utf-8",
+    )
     words = ["sh", "-c", _TIED, "sh", str(program), str(file)]
     quiet = subprocess.DEVNULL
     process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=quiet, stderr=quiet)
@@ -99,6 +119,7 @@ class SnapshotServer:
             "dir": str(self._file.parent.resolve()),
             "dbfilename": self._file.name,
             "databases": "10000",
+            "replicaof": "127.0.0.1 0",  # of nobody: a replica deletes no expired key, so SCAN lists each key once
             "save": "",
             "appendonly": "no",
             "logfile": str(self._log),
@@ -143,6 +164,27 @@ class SnapshotServer:
             clock.sleep(PAUSE)
         log = self._log.read_text("utf-8", "replace").splitlines() if self._log.exists() else []
         raise _refused(self._file, " / ".join(log[-3:]) or "the server did not start")
+
+
+@contextmanager
+def loaded_snapshot(program: Path, file: Path) -> Iterator[Transport]:
+    """Provide the connection to `SEAT`, a throw-away server with the data of a snapshot. See `await_loaded`."""
+    with SnapshotServer(program, file) as snapshot:
+        reader = RespTransport(snapshot, connect=snapshot.connect, most_bytes=MOST_BYTES)
+        try:
+            snapshot.await_loaded(reader, RealClock())
+            yield reader
+        finally:
+            reader.close()
+
+
+def available_memory() -> int:
+    """Return the bytes that a throw-away server may use: what this machine has available, or its container's limit."""
+    limits = [sys.maxsize]
+    for file, pattern, unit in _MEMORY:
+        with suppress(OSError):
+            limits += [int(found) * unit for found in re.findall(pattern, Path(file).read_text("ascii"))]
+    return min(limits)
 
 
 def _limit(file: Path) -> float:

@@ -20,10 +20,10 @@ from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
-from shardwright.modes.cluster.control.bandwidth import BandwidthLimit
 from shardwright.modes.cluster.control.databases import count_keys, read_load
 from shardwright.modes.cluster.control.key_sizes import MEAN
 from shardwright.modes.cluster.migration_commands import CANCEL, migrate_slots
+from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.ports import Clock, Transport
 
 LIMIT = 3600.0

@@ -27,7 +27,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.modes.cluster.control.atomic_migration import migrate_atomically
-from shardwright.modes.cluster.control.bandwidth import BURST, BandwidthLimit
 from shardwright.modes.cluster.control.batch_size import ASK_TIME, BatchSize
 from shardwright.modes.cluster.control.key_sizes import KeySizes
 from shardwright.modes.cluster.control.migrate_errors import (
@@ -41,6 +40,7 @@ from shardwright.modes.cluster.control.migrate_errors import (
     too_slow,
 )
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
+from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
 from shardwright.ports import Addresses, Clock, Transport, Unordered
 
 WINDOW = 128

@@ -24,6 +24,7 @@ from shardwright.platforms.kubernetes.control.look_pods import Places
 from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
 from shardwright.platforms.kubernetes.control.stale_containers import stale_containers, stopped_sidecars
 from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.volumes import (
@@ -205,6 +206,8 @@ class KubernetesPlatform:
     def objects(self, *, with_data: bool = False) -> tuple[str, ...]:
         """All objects of the cluster, as kind and name. Includes the volume claims only if `with_data` is set."""
         kinds = [*_REMOVED, "PersistentVolumeClaim"] if with_data else _REMOVED
+        if not with_data and is_closed(self.api, self.spec.name):  # only the Secret says that the data is not whole
+            kinds = [kind for kind in kinds if kind != "Secret"]
         found = {kind: self.api.objects(kind, selector(self.spec.name)) for kind in kinds}
         return tuple(f"{kind} {one['metadata']['name']}" for kind, ones in found.items() for one in ones)
 
@@ -293,6 +296,7 @@ class KubernetesPlatform:
         Settings that the new one no longer has must return to their defaults. `appendonly` keeps its value until the
         servers are switched live.
         """
+        refuse_half_restored(self.api, self.spec)
         found = self.api.get("ConfigMap", self.spec.name) or {}
         before = (found.get("data") or {}).get("server.conf", "")
         refuse_other_encryption(before, public_configuration(self.spec, self.processes))

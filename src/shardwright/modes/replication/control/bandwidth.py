@@ -1,8 +1,8 @@
-"""Limits the bandwidth of all slot moves of a run together.
+"""Limits the bandwidth of a backup, a restore, or all slot moves of a run together.
 
-Sizes are bytes of memory at the source, because the size on the network is not known before a key is sent. The limit
-holds on average: each burst goes at full speed, carries what the limit allows in a fraction of a second, and is
-followed by a pause.
+For moves, sizes are bytes of memory at the source, because the size on the network is not known before a key is sent.
+The limit holds on average: each burst goes at full speed, carries what the limit allows in a fraction of a second, and
+is followed by a pause.
 """
 
 from __future__ import annotations

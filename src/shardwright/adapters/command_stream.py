@@ -1,0 +1,44 @@
+"""`CommandStream`: sends many commands whose replies are single lines, and reads these later. For bulk loads."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Sequence
+
+from shardwright.adapters.bounded_stream import BoundedStream, TooMuch
+
+SECONDS = 90.0
+"""Time limit for one batch, plus the time that its bytes take at `SLOWEST` bytes a second."""
+SLOWEST = 1e6
+CHUNK = 1 << 16
+MOST_BYTES = 16 << 20
+
+
+class CommandStream:
+    """Wraps a stream that is logged in. Its methods raise `OSError` if the stream breaks, or the time is over."""
+
+    def __init__(self, stream: socket.socket) -> None:
+        self._stream = BoundedStream(stream, 0, 0)
+        self._due = 0
+
+    def send(self, commands: Sequence[bytes]) -> None:
+        """Send commands, each encoded in the Redis protocol. Does not wait for their replies."""
+        data = b"".join(commands)
+        self._stream.begin(time.monotonic() + SECONDS + len(data) / SLOWEST, MOST_BYTES)
+        self._stream.sendall(data)
+        self._due += len(commands)
+
+    def replies(self) -> list[bytes]:
+        """Wait for all replies that are due, and return their lines, such as ``+OK``."""
+        self._stream.begin(time.monotonic() + SECONDS, MOST_BYTES)
+        chunks = []
+        while self._due > 0:
+            try:
+                chunks.append(self._stream.recv(CHUNK))
+            except TooMuch as error:
+                raise ConnectionError(f"it answers without end: {error}") from error
+            if not chunks[-1]:
+                raise ConnectionError("it closed the connection")
+            self._due -= chunks[-1].count(b"\n")
+        return b"".join(chunks).splitlines()

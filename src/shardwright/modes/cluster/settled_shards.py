@@ -1,0 +1,33 @@
+"""Finds the servers that have the data of each shard, for backups and restores. Pure."""
+
+from __future__ import annotations
+
+from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.shard_state import ShardState
+from shardwright.modes.cluster.shard_copies import live_copies, primary_of
+from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.topology import Topology
+
+
+def settled_shards(topology: Topology, state: ClusterState) -> tuple[ShardState, ...]:
+    """See `Mode.settled_shards`. `topology` must be fitted to the state."""
+    found, faults = [], []
+    for shard, live in zip(topology.shards, live_copies(topology, state), strict=True):
+        if (primary := primary_of(shard, state)) is None:
+            faults.append(f"no primary in {shard.name}")
+            continue
+        replicas = sorted((s for s in live if s != primary.seat), key=lambda seat: -state.nodes[seat].view.offset)
+        found.append(ShardState(shard.name, primary.slots, primary.view.myself.epoch, primary.seat, tuple(replicas)))
+    if missing := state.uncovered:
+        faults.append(f"{len(missing):,} slots have no owner")
+    if state.open_slots:
+        faults.append(f"{len(state.open_slots):,} slots are moving")
+    if not state.agreed or state.disputes:
+        faults.append("the servers disagree about the cluster")
+    if sum(len(one.slots) for one in found) + len(missing) < len(missing | state.covered):
+        faults.append("servers that cluster.yml does not need still own slots")
+    if faults:
+        hint = f"shardwright deploy {ENVIRONMENT}  until the cluster is proved"
+        raise PlanError("slots-unsettled", f"the cluster is not healthy: {'; '.join(faults)}", hint=hint)
+    return tuple(found)

@@ -1,0 +1,25 @@
+"""Describes the primary and its replicas as one shard, for backups and restores. Pure."""
+
+from __future__ import annotations
+
+from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import ALL_SLOTS
+from shardwright.modes.sentinel.state import State, unsettled
+
+
+def settled_shards(state: State) -> tuple[ShardState, ...]:
+    """See `Mode.settled_shards`."""
+    fault, primary = unsettled(state), state.primary
+    if fault or primary is None:
+        silent = "".join(f"; {seat}: {silence.detail}" for seat, silence in [*state.silences.items()][:1])
+        text = f"the deployment is not healthy: {fault or 'the Sentinels name no primary that answers'}{silent}"
+        raise PlanError("slots-unsettled", text, hint=f"shardwright deploy {ENVIRONMENT}  until it is proved")
+    at = state.servers[primary].at
+    linked = [
+        s for s, view in state.servers.items() if view.primary == at and view.primary_link_up and not view.syncing
+    ]
+    linked.sort(key=lambda seat: -state.servers[seat].offset)
+    epoch = max(watch.epoch for watch in state.watches.values())
+    return (ShardState("shard-1", ALL_SLOTS, epoch, primary, tuple(linked)),)

@@ -1,0 +1,50 @@
+"""Asks servers during a backup or a restore. There, each missing answer and each refusal is an error."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from shardwright.errors import ObservationError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Command, Reply, ReplyError, Silence
+from shardwright.ports import Transport
+from shardwright.server.commands import LIST_FUNCTIONS
+from shardwright.server.function_libraries import read_libraries
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import parse_fields, text_of
+
+SECONDS = 60.0
+"""Time limit for one exchange."""
+UNANSWERED = "command-unanswered"
+
+
+def ask(transport: Transport, seat: Seat, *commands: Command, database: int = 0) -> Sequence[Reply]:
+    """Send commands to one server, and return its replies. Only commands that read may name a `database`.
+
+    Raises:
+        ObservationError: ``command-unanswered``, with the server's words.
+    """
+    sent = (("SELECT", database), *commands, ("SELECT", 0)) if database else commands
+    answer = transport.ask({seat: sent}, timeout=SECONDS).get(seat, ())
+    replies = [ReplyError(answer.detail)] if isinstance(answer, Silence) else answer
+    for command, reply in zip(sent, replies, strict=False):
+        if isinstance(reply, ReplyError):
+            hint = f"see its log and its state, then run again: shardwright status {ENVIRONMENT}"
+            raise ObservationError(UNANSWERED, f"{seat}, asked for {command[0]!s}: {reply.message}", hint=hint)
+    return replies[1:-1] if database else replies
+
+
+def read_info(transport: Transport, seat: Seat) -> dict[str, str]:
+    """Return the fields of `INFO`. For errors, see `ask`."""
+    return parse_fields(text_of(ask(transport, seat, ("INFO",))[0]))
+
+
+def read_loads(transport: Transport, seats: Iterable[Seat]) -> dict[Seat, ServerLoad]:
+    """Return what each server holds. For errors, see `ask`."""
+    return {seat: ServerLoad.of(read_info(transport, seat)) for seat in seats}
+
+
+def read_functions(transport: Transport, seat: Seat) -> dict[str, bytes]:
+    """Return the code of each function library, by name. For errors, see `ask`."""
+    return read_libraries(ask(transport, seat, LIST_FUNCTIONS)[0])

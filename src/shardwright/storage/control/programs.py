@@ -1,0 +1,92 @@
+"""Runs the programs that encrypt, sign and ship backups: age, ssh-keygen, restic and rclone.
+
+They are standard tools, so a backup can be read without shardwright.
+"""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from pathlib import Path
+
+from shardwright.errors import ApplyError, PlanError
+from shardwright.server.replies import printable
+
+SECONDS, SLOWEST = 300.0, 1e5
+"""Time limit of a program: these seconds, plus the time that its data takes at so many bytes a second."""
+NAMESPACE = "shardwright-backup"
+"""Part of each signature, so that one for another purpose does not count."""
+
+
+def encrypt(plain: Path, target: Path, recipients: Path) -> None:
+    """Encrypt a file for each public key in `recipients`. For errors, see `run`."""
+    run("age", "--recipients-file", recipients, "--output", target, plain, size=plain.stat().st_size)
+
+
+def decrypt(file: Path, target: Path, identity: Path) -> None:
+    """Decrypt a file with the private key in `identity`. For errors, see `run`."""
+    run("age", "--decrypt", "--identity", identity, "--output", target, file, size=file.stat().st_size)
+
+
+def sign(data: bytes, key: Path) -> bytes:
+    """Return the signature of `data`, made with a private ssh key. For errors, see `run`."""
+    return run("ssh-keygen", "-Y", "sign", "-n", NAMESPACE, "-f", key, given=data)
+
+
+def verify(data: bytes, signature: Path, signers: Path) -> None:
+    """Check that a key in `signers`, a file in OpenSSH's format ALLOWED SIGNERS, has signed `data`. See `run`."""
+    files = ("-f", signers, "-s", signature)
+    name = run("ssh-keygen", "-Y", "find-principals", *files).decode().partition("\n")[0]
+    run("ssh-keygen", "-Y", "verify", "-n", NAMESPACE, "-I", name, *files, given=data)
+
+
+def read_remote(remote: str) -> tuple[str, str]:
+    """Split ``restic:REPOSITORY`` or ``rclone:REMOTE:PATH`` into program and place.
+
+    Raises:
+        PlanError: ``backup-remote-unknown``, ``backup-program-missing``.
+    """
+    program, _, place = remote.partition(":")
+    if program not in ("restic", "rclone") or (program == "rclone" and not place):
+        text = f"the place for the copy begins with {program!r}, wanted restic:REPOSITORY or rclone:REMOTE:PATH"
+        raise PlanError("backup-remote-unknown", text, hint="for example: --copy-to rclone:vault:redis")
+    _require(program)
+    return program, place
+
+
+def copy_set(folder: Path, remote: str, last: str, size: int) -> None:
+    """Copy a set of `size` bytes to a place of `read_remote`. The file `last` arrives last. For errors, see `run`."""
+    program, place = read_remote(remote)
+    if program == "restic":
+        run(program, *((f"--repo={place}",) if place else ()), "backup", "--quiet", folder, size=size)
+        return
+    target = place + folder.name if place.endswith((":", "/")) else f"{place}/{folder.name}"
+    for option in ("--exclude", "--include"):
+        run(program, "copy", option, f"/{last}", "--", folder, target, size=size)
+
+
+def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> bytes:
+    """Run a program that works on `size` bytes, with `given` as its input. Return its output.
+
+    Raises:
+        PlanError: ``backup-program-missing``.
+        ApplyError: ``backup-program-failed``, with the program's words.
+    """
+    _require(program)
+    line = [program, *(str(word.absolute()) if isinstance(word, Path) else word for word in words)]
+    try:
+        done = subprocess.run(line, input=given, capture_output=True, timeout=SECONDS + size / SLOWEST, check=False)
+    except subprocess.TimeoutExpired as error:
+        said = f"it did not finish within {error.timeout:,.0f} s"
+    else:
+        if not done.returncode:
+            return done.stdout
+        said = printable(" / ".join((done.stderr or done.stdout).decode("utf-8", "replace").splitlines()[-4:]), 600)
+    raise ApplyError("backup-program-failed", f"{program} failed: {said}", hint="fix what it names, and run again")
+
+
+def _require(program: str) -> None:
+    if shutil.which(program) is None:
+        package = "openssh-client" if program == "ssh-keygen" else program
+        text = f"{program} is not installed on this machine"
+        raise PlanError("backup-program-missing", text, hint=f"install it; on Debian: apt-get install {package}")

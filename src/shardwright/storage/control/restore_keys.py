@@ -1,0 +1,148 @@
+"""Copies the keys of a snapshot to the primaries that own their slots now.
+
+The primaries work on one batch while the next one is read. A broken connection is never opened again: a server that
+has restarted may have lost keys that it had confirmed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from shardwright.adapters.command_stream import CommandStream
+from shardwright.adapters.logged_in_socket import packed
+from shardwright.errors import ApplyError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import SlotSet, slot_of
+from shardwright.model.wire import Command
+from shardwright.ports import Transport
+from shardwright.server.commands import packed_restores
+from shardwright.server.replies import printable
+from shardwright.storage.control.snapshot_keys import NEVER, Row, read_keys
+
+AHEAD = 16 << 20
+"""Bytes by which replicas may fall behind. A primary drops a replica that is too far behind."""
+REPLICA_SECONDS = 60
+SAMPLES, LARGEST_SAMPLE = 25, 64 << 10
+"""For each primary and snapshot: how many values of each encoding are compared later, and their most bytes."""
+
+
+@dataclass
+class KeyWriter:
+    """Writes keys to one primary.
+
+    Attributes:
+        shard: the primary's shard.
+        stream: leads to the primary.
+        replace: whether keys that exist are replaced. Otherwise, they stay as they are.
+        lasting: how many keys without a time to live were sent.
+        samples: database and name of some keys of the last snapshot, which the primary has accepted.
+    """
+
+    shard: ShardState
+    stream: CommandStream
+    replace: bool
+    lasting: int = 0
+    samples: list[tuple[int, bytes]] = field(default_factory=list)
+    _sampled: Counter[int] = field(default_factory=Counter)
+    _sent: Sequence[Row] = ()
+    _database: int = 0
+    _ahead: int = 0
+
+    def write(self, database: int, rows: Sequence[Row]) -> int:
+        """Send keys, and return the number of bytes. For errors, see `restore_keys`."""
+        self._confirm()
+        if self._ahead > AHEAD:
+            self._await_replicas()
+        if database != self._database:
+            if (said := self._ask(("SELECT", database))) != "+OK":
+                raise failed(f"{self.shard.primary} has no database {database}, and the backup has keys there: {said}")
+            self._database = database
+        commands = packed_restores(rows, replace=self.replace)
+        with self._connected():
+            self.stream.send(commands)
+        lasting, size = [expires for _, expires, _ in rows].count(NEVER), sum(map(len, commands))
+        self.lasting += lasting
+        self._sent, self._ahead = rows, self._ahead + size
+        return size
+
+    def finish(self) -> None:
+        """Wait until the primary and its replicas have all keys. For errors, see `restore_keys`."""
+        self._confirm()
+        self._await_replicas()
+        self._sampled.clear()
+
+    def _confirm(self) -> None:
+        with self._connected():
+            replies = self.stream.replies()
+        for (key, _, value), reply in zip(self._sent, replies, strict=False):
+            if reply == b"+OK":
+                if self._sampled[value[0]] < SAMPLES and len(value) < LARGEST_SAMPLE:
+                    self._sampled[value[0]] += 1
+                    self.samples.append((self._database, key))
+            elif not reply.startswith(b"-BUSYKEY"):
+                said = printable(reply[1:].decode("utf-8", "replace"))
+                raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
+        self._sent = ()
+
+    def _await_replicas(self) -> None:
+        wanted, self._ahead = len(self.shard.replicas), 0
+        said = self._ask(("WAIT", wanted, REPLICA_SECONDS * 1000))[1:]
+        if not said.isdecimal() or int(said) < wanted:
+            text = f"waited {REPLICA_SECONDS} s for {wanted} replicas to confirm the keys, and got: {said}"
+            raise failed(f"{self.shard.primary} {text}")
+
+    def _ask(self, command: Command) -> str:
+        with self._connected():
+            self.stream.send([packed(command)])
+            return printable(self.stream.replies()[0].decode("utf-8", "replace"))
+
+    @contextmanager
+    def _connected(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            raise failed(f"{self.shard.primary} does not answer: {error}") from error
+
+
+def restore_keys(
+    reader: Transport, slots: SlotSet, writers: Sequence[KeyWriter], sent: Callable[[int, int], object]
+) -> int:
+    """Write the keys of one snapshot, with their times to live.
+
+    Args:
+        reader: see `loaded_snapshot`.
+        slots: the slots that the snapshot's shard owned. Keys in other slots are left out: no client could read them,
+            and another snapshot may have their real values.
+        writers: one for each primary.
+        sent: called after each batch, with the keys so far and the bytes of that batch.
+
+    Returns:
+        How many keys without a time to live the snapshot has, in all slots.
+
+    Raises:
+        ApplyError: ``restore-failed``: a server does not answer, or refuses a key.
+    """
+    owner = {slot: n for n, writer in enumerate(writers) for slot in writer.shard.slots & slots}
+    keys = lasting = 0
+    for writer in writers:
+        writer.samples.clear()
+    for database, rows in read_keys(reader):
+        batches: list[list[Row]] = [[] for _ in range(len(writers) + 1)]
+        for row in rows:
+            batches[owner.get(slot_of(row[0]), -1)].append(row)
+        keys += len(rows)
+        lasting += [expires for _, expires, _ in rows].count(NEVER)
+        sent(keys, sum(writer.write(database, batch) for writer, batch in zip(writers, batches, strict=False) if batch))
+    for writer in writers:
+        writer.finish()
+    return lasting
+
+
+def failed(text: str) -> ApplyError:
+    """Return the error for a restore that stops on its way."""
+    hint = f"fix that, and run the same command again to continue. To see the servers: shardwright status {ENVIRONMENT}"
+    return ApplyError("restore-failed", text, hint=hint)

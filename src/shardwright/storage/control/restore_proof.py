@@ -1,0 +1,98 @@
+"""Proves a restore by what the primaries report: their numbers of keys, their functions, and samples of values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from shardwright.errors import ApplyError
+from shardwright.model.seat import Seat
+from shardwright.model.slots import slot_of
+from shardwright.model.wire import Command, Reply
+from shardwright.ports import Transport
+from shardwright.server.commands import RESTORING
+from shardwright.server.replies import text_of
+from shardwright.storage.control.ask_servers import ask, read_functions, read_loads
+from shardwright.storage.control.restore_keys import KeyWriter
+from shardwright.storage.control.snapshot_server import SEAT
+
+_READS: Mapping[str, Command] = {
+    "string": ("GET",),
+    "list": ("LRANGE", 0, -1),
+    "set": ("SMEMBERS",),
+    "hash": ("HGETALL",),
+    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    "stream": ("XRANGE", "-", "+"),
+}
+"""How to read a whole value of each type. DUMP does not do: it can differ for equal values."""
+SOON_MS = 600_000
+"""Keys that expire within this time are not compared, because clocks differ."""
+
+
+def differing_samples(writer: KeyWriter, reader: Transport, transport: Transport) -> Iterator[str]:
+    """Compare the values and times to live of a writer's samples with the snapshot. Yield a text for each difference."""
+    primary = writer.shard.primary
+    for database in {number for number, _ in writer.samples}:
+        keys = [key for number, key in writer.samples if number == database]
+        told = ask(reader, SEAT, *((word, key) for key in keys for word in ("TYPE", "PTTL")), database=database)
+        left = {
+            key: text_of(kind)
+            for key, kind, ttl in zip(keys, told[::2], told[1::2], strict=True)
+            if text_of(kind) in _READS and isinstance(ttl, int) and (ttl == -1 or ttl > SOON_MS)
+        }
+        for _ in range(2):  # a field of a hash may expire between two reads
+            wanted, found = _values(reader, SEAT, left, database), _values(transport, primary, left, database)
+            left = {key: kind for key, kind in left.items() if wanted[key] != found[key]}
+        yield from (f"the {kind} {key[:100]!r} on {primary} differs from the backup" for key, kind in left.items())
+
+
+def _values(transport: Transport, seat: Seat, kinds: Mapping[bytes, str], database: int) -> dict[bytes, object]:
+    asked = [
+        c for key, kind in kinds.items() for c in ((_READS[kind][0], key, *_READS[kind][1:]), ("PEXPIRETIME", key))
+    ]
+    told = ask(transport, seat, *asked, database=database)
+    return {
+        key: (_comparable(kind, value), min(expires, 2**53) if isinstance(expires, int) else expires)  # Lua rounds
+        for (key, kind), value, expires in zip(kinds.items(), told[::2], told[1::2], strict=True)
+    }
+
+
+def _comparable(kind: str, value: Reply) -> object:
+    words = [word for word in value if isinstance(word, bytes)] if isinstance(value, list) else []
+    match kind:
+        case "set":
+            return set(words)
+        case "hash":
+            return dict(zip(words[::2], words[1::2], strict=True))
+        case "zset":
+            return dict(zip(words[::2], map(float, words[1::2]), strict=True))
+        case _:
+            return value
+
+
+def missing_data(
+    writers: Sequence[KeyWriter], functions: Mapping[str, bytes], expiring: int, transport: Transport, *, exact: bool
+) -> Iterator[str]:
+    """Yield a text for each primary that lacks keys or functions. The note that a restore has begun must still exist.
+
+    With `exact`, a primary may have no other keys than it was sent. So it has none in slots that it does not own.
+    `expiring` is the number of keys with a time to live in the backup.
+    """
+    found = 0
+    for writer in writers:
+        seat = writer.shard.primary
+        load = read_loads(transport, [seat])[seat]
+        lasting = load.keys - load.expiring - (slot_of(RESTORING.encode()) in writer.shard.slots)
+        if lasting < writer.lasting or (exact and lasting > writer.lasting):
+            yield f"{seat} has {lasting:,} keys without a time to live, wanted {writer.lasting:,}"
+        found += load.expiring
+        if not functions.items() <= read_functions(transport, seat).items():
+            yield f"{seat} lacks functions"
+    if exact and found > expiring:
+        yield f"there are {found:,} keys with a time to live, wanted at most {expiring:,}"
+
+
+def require_none(faults: Iterable[str]) -> None:
+    """Raise `ApplyError` with the code ``restore-incomplete`` if there are faults."""
+    if found := list(faults):
+        hint = "check maxmemory-policy, and that no client writes; then run again with --data allow=overwrites-keys"
+        raise ApplyError("restore-incomplete", f"the restore is not complete: {'; '.join(found[:5])}", hint=hint)

@@ -1,0 +1,103 @@
+"""`open_set`: checks the signature and the checksums of a backup set, and gives access to its snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from shardwright.errors import ApplyError, PlanError
+from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.storage.control import programs
+from shardwright.storage.control.backup_directory import damage, read_set
+from shardwright.storage.manifest import ENCRYPTED, MANIFEST, SIGNATURE, from_json
+
+CONSENT = "skips-damaged-shards"
+
+
+@dataclass(frozen=True, slots=True)
+class SetReader:
+    """A set that was checked.
+
+    Attributes:
+        folder: its folder.
+        backup: its manifest, without the shards that are damaged.
+        skipped: what is wrong with each damaged file.
+        identity: the private key that decrypts it.
+    """
+
+    folder: Path
+    backup: BackupSet
+    skipped: tuple[str, ...]
+    identity: Path | None
+
+    @contextmanager
+    def plain(self, file: str) -> Iterator[Path]:
+        """Provide a file of the set. An encrypted one is decrypted into a private, temporary directory.
+
+        Raises:
+            ShardwrightError: ``backup-encrypted``: there is no key; or see `programs.run`.
+        """
+        if not file.endswith(ENCRYPTED):
+            yield self.folder / file
+            return
+        if self.identity is None:
+            hint = "name the file with your private key: --identity FILE, or for a deploy: --data identity=FILE"
+            raise PlanError("backup-encrypted", f"{self.folder} is encrypted", hint=hint)
+        with TemporaryDirectory(prefix="shardwright-") as directory:
+            target = Path(directory) / file.removesuffix(ENCRYPTED)
+            programs.decrypt(self.folder / file, target, self.identity)
+            yield target
+
+    def shard(self, name: str) -> ShardSnapshot:
+        """Return the snapshot of one shard.
+
+        Raises:
+            PlanError: ``shard-not-in-backup``.
+        """
+        shards = {shard.shard: shard for shard in self.backup.shards}
+        if name not in shards:
+            hint = f"one of: {', '.join(shards)}"
+            raise PlanError("shard-not-in-backup", f"{self.folder} has no shard {name!r}", hint=hint)
+        return shards[name]
+
+
+def open_set(folder: Path, identity: Path | None, signers: Path | None, allowed: Collection[str] = ()) -> SetReader:
+    """Check a set.
+
+    Args:
+        folder: the folder of the set.
+        identity: the private key, if the set is encrypted.
+        signers: see `programs.verify`; None: the set needs no signature.
+        allowed: names of allowed hazards.
+
+    Raises:
+        ShardwrightError: ``backup-incomplete``, ``backup-unsigned``, ``backup-damaged``; or see `SetReader.plain`.
+    """
+    backup = read_set(folder)
+    if signers is not None:
+        backup = _signed(folder, signers)
+    faults = damage(folder, backup)
+    whole = tuple(shard for shard in backup.shards if shard.file not in faults)
+    if faults and not (whole and CONSENT in allowed):
+        rest = "  or restore the other shards: --data allow=skips-damaged-shards" if whole else ""
+        hint = f"use another backup: shardwright backup list {folder.parent}{rest}"
+        raise PlanError("backup-damaged", f"{folder} is damaged: {'; '.join(faults.values())}", hint=hint)
+    reader = SetReader(folder, replace(backup, shards=whole), tuple(faults.values()), identity)
+    for file in backup.files.keys() - faults.keys():
+        with reader.plain(file):  # small files show now whether the key fits
+            pass
+    return reader
+
+
+def _signed(folder: Path, signers: Path) -> BackupSet:
+    text = (folder / MANIFEST).read_bytes()
+    try:
+        programs.verify(text, folder / SIGNATURE, signers)
+    except ApplyError as error:
+        hint = f"find out who changed it, and use another backup: shardwright backup list {folder.parent}"
+        found = f"{folder} has no valid signature of a key in {signers}: {error.message}"
+        raise PlanError("backup-unsigned", found, hint=hint) from error
+    return from_json(text.decode())

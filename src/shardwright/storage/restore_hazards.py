@@ -1,0 +1,52 @@
+"""Finds out whether the data of a backup fits into memory, before any of it is loaded. Pure.
+
+The numbers are estimates: they assume that all slots of a snapshot hold the same amount of data.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from shardwright.model.backup import ShardSnapshot
+from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
+from shardwright.model.shard_state import ShardState
+from shardwright.model.wording import size
+
+
+@dataclass(frozen=True, slots=True)
+class Room:
+    """The memory of one server, in bytes.
+
+    Attributes:
+        used: what it holds now.
+        maxmemory: its setting; 0: none.
+        place: the host or pod whose memory it uses.
+        free: what is available there; None if that is unknown.
+    """
+
+    used: int
+    maxmemory: int
+    place: str
+    free: int | None
+
+
+def memory_hazards(
+    snapshots: Sequence[ShardSnapshot], shards: Sequence[ShardState], rooms: Mapping[Seat, Room], here: int
+) -> Iterator[Hazard]:
+    """Yield a hazard for each place that the data would not fit. `here`: the bytes available on this machine."""
+    limits = {"a throw-away server on this machine": (max(snapshot.memory for snapshot in snapshots), here)}
+    more = Counter[str]()
+    for shard in shards:
+        need = sum(one.memory * len(one.slots & shard.slots) // len(one.slots) for one in snapshots)
+        if maxmemory := rooms[shard.primary].maxmemory:
+            limits[f"{shard.primary}, with its maxmemory,"] = need, maxmemory
+        for room in (rooms[seat] for seat in (shard.primary, *shard.replicas)):
+            more[room.place] += max(0, need - room.used)
+            if room.free is not None:
+                limits[room.place] = more[room.place], room.free
+    for place, (need, has) in limits.items():
+        if need > has:
+            yield Hazard("exceeds-memory", place, f"{place} has room for {size(has)}, and needs about {size(need)}")

@@ -1,0 +1,75 @@
+"""Runs a backup or a restore, and kills it, or a server, right before or after one of its effects.
+
+    python -m tests.kit.killed_backup NUMBER before|after tool|server shardwright|pyinfra ARGUMENTS...
+
+Effects of a backup: a snapshot is sent, a file is written to its disk. Effects of a restore: its note, a batch of keys,
+functions, a change of users. The first effect has the number 1. With `server`, only effects on servers count, and
+that server is killed.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import runpy
+import signal
+import subprocess
+import sys
+from collections.abc import Callable
+from itertools import count
+from typing import Any
+
+_COUNTED = {
+    ("SET", "shardwright:restoring"),
+    ("DEL", "shardwright:restoring"),
+    ("FUNCTION", "LOAD"),
+    ("ACL", "SETUSER"),
+}
+
+
+def watch(fatal: int, moment: str, victim: str) -> None:
+    """Number the effects of this process."""
+    from shardwright.adapters.resp import RespTransport
+    from shardwright.storage.control.copy_shard import ShardCopier
+    from shardwright.storage.control.restore_keys import KeyWriter
+
+    numbers = count(1)
+
+    def wrap(owner: object, name: str, described: Callable[..., tuple[object, object]]) -> None:
+        real = getattr(owner, name)
+
+        def watched(*given: Any) -> Any:
+            what, seat = described(*given)
+            if not what or (victim == "server" and not seat) or next(numbers) != fatal:
+                return real(*given)
+            done = real(*given) if moment == "after" else None
+            print(f"killed {moment} effect {fatal}: {what} {seat}", flush=True)
+            os.kill(listener(str(seat)) if victim == "server" else os.getpid(), signal.SIGKILL)
+            return done if moment == "after" else real(*given)
+
+        setattr(owner, name, watched)
+
+    if "backup" in sys.argv:
+        wrap(os, "fsync", lambda _: ("fsync", ""))
+    wrap(ShardCopier, "_receive", lambda _, step, *__: ("snapshot", step.node))
+    wrap(KeyWriter, "write", lambda writer, *_: ("keys", writer.shard.primary))
+    wrap(RespTransport, "_ask_one", lambda _, lane, batch, __: ({c[:2] for c in batch} & _COUNTED, lane[0]))
+
+
+def listener(seat: str) -> int:
+    """The process that listens on the port in the name of a seat."""
+    words = ["ss", "-Hltnp", f"sport = :{seat.rpartition(':')[2]}"]
+    return int(re.findall(r"pid=(\d+)", subprocess.run(words, capture_output=True, text=True, check=True).stdout)[-1])
+
+
+if __name__ == "__main__":
+    _, number, when, whom, *sys.argv = sys.argv
+    if sys.argv[0] == "pyinfra":
+        __import__("gevent.monkey").monkey.patch_all()  # as pyinfra does, before all other imports
+    watch(int(number), when, whom)
+    if sys.argv[0] == "pyinfra":
+        runpy.run_module("pyinfra", run_name="__main__")
+    else:
+        from shardwright.frontends.cli import main
+
+        main(sys.argv[1:])
