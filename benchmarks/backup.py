@@ -1,0 +1,144 @@
+"""Measures backup and restore against valkey-cli, and the latency of a client during a backup.
+
+    python -m benchmarks.backup [--keys 300000] [--rounds 2] [--keep]
+
+Three shards with one replica each run on loopback. Each time is that of whole commands, with their start.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+import tempfile
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.kit.clusters import Lab, client, eventually, lab
+from tests.kit.ports import block
+from tests.kit.servers import Servers, bundled_binary
+
+from .common import BenchmarkError, Spread, load, run, save, table, write_section
+
+SPEC = """\
+name: bench
+engine: valkey
+spread: none
+hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
+persistence: {{aof: false, save: []}}
+settings: {{repl-diskless-sync-delay: 0}}
+"""
+SHARDWRIGHT = Path(sys.executable).with_name("shardwright")
+Figures = dict[str, list[float]]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--keys", type=int, default=300_000)
+    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--keep", action="store_true", help="write results and the page")
+    options = parser.parse_args()
+    begun = load()
+    seconds, p99 = measured(options.keys, options.rounds)
+    rows = [
+        [
+            name,
+            Spread.of(times).text(2),
+            f"{options.keys / Spread.of(times).median:,.0f}",
+            Spread.of(p99[name]).text(2) if name in p99 else "",
+        ]
+        for name, times in seconds.items()
+    ]
+    text = (
+        f"{options.rounds} rounds, {options.keys:,} keys of 100 random bytes; load {begun} at the start. "
+        f"Without a backup, the client's p99 is {Spread.of(p99['idle']).text(2)} ms.\n\n"
+        f"{table(['command', 'seconds', 'keys/s', 'client p99, ms'], rows)}"
+    )
+    print(text)
+    if options.keep:
+        save("backup", {"load": begun, "keys": options.keys, "seconds": seconds, "p99_ms": p99})
+        write_section("backup", text)
+
+
+def measured(keys: int, rounds: int) -> tuple[Figures, Figures]:
+    """For each command: its seconds, and the client's p99 in milliseconds."""
+    seconds: Figures = defaultdict(list)
+    p99: Figures = defaultdict(list)
+    cli = bundled_binary().with_name("valkey-cli")
+    with (
+        tempfile.TemporaryDirectory() as name,
+        lab(Path(name)) as made,
+        block(1) as single,
+        Servers(Path(name), single[:1], settings={"cluster-enabled": "no"}),
+    ):
+        Path(name, "cluster.yml").write_text(SPEC.format(ports=made.ports), "utf-8")
+        timed(SHARDWRIGHT, "apply", name, "--reports", f"{name}/reports")
+        for first in range(0, keys, 5_000):
+            client(single[0]).mset({f"k{n}": os.urandom(100) for n in range(first, min(keys, first + 5_000))})
+        replicas = [str(port) for port in made.ports if port not in made.primary_ports()]
+        places = (f"127.0.0.1:{made.ports[0]}", "--cluster-from", f"127.0.0.1:{single[0]}", "--cluster-copy")
+        for _ in range(rounds):
+            with refilled(made, keys):
+                imported = timed(cli, "--cluster", "import", *places)
+            with writing(made, p99["idle"]):
+                time.sleep(2)
+            with writing(made, p99["`shardwright backup`"]):
+                seconds["`shardwright backup`"].append(timed(SHARDWRIGHT, "backup", name, "--to", f"{name}/sets"))
+            with writing(made, p99["`valkey-cli --rdb`"]):
+                seconds["`valkey-cli --rdb`"].append(
+                    sum(timed(cli, "-p", p, "--rdb", f"{name}/{p}.rdb") for p in replicas)
+                )
+            with refilled(made, keys):
+                words = ("restore", name, "--from", f"{name}/sets", "--allow", "serves-partial-data")
+                seconds["`shardwright restore`"].append(timed(SHARDWRIGHT, *words))
+            seconds["`valkey-cli --cluster import`"].append(imported)
+    return seconds, p99
+
+
+def timed(*words: str | Path) -> float:
+    """The seconds of a command that must succeed."""
+    ran = run(words)
+    if ran.code:
+        raise BenchmarkError(f"{words[:2]}: {ran.text[-800:]}")
+    return ran.wall
+
+
+@contextmanager
+def refilled(made: Lab, keys: int) -> Iterator[None]:
+    """Empty the cluster. After the block, primaries and replicas must have all keys."""
+    for port in made.primary_ports():
+        client(port).flushall()
+    yield
+    eventually(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived")
+
+
+@contextmanager
+def writing(made: Lab, p99: list[float]) -> Iterator[None]:
+    """Overwrite one key each millisecond. Add the 99th percentile of the latency to `p99`, in milliseconds."""
+    slot = made[0].execute_command("CLUSTER KEYSLOT", "k0")
+    one = client(next(port for port, slots in made.primary_ports().items() if slot in slots))
+    over, took = threading.Event(), list[float]()
+
+    def write() -> None:
+        while not over.wait(0.001):
+            began = time.perf_counter()
+            one.set("k0", "x" * 100)
+            took.append(time.perf_counter() - began)
+
+    one.ping()
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
+    p99.append(1000 * sorted(took)[len(took) * 99 // 100])
+
+
+if __name__ == "__main__":
+    main()
