@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from redis.crc import key_slot
 from tests.kit.clusters import Lab, client, eventually, lab
 from tests.kit.ports import block
 from tests.kit.servers import Servers, bundled_binary
@@ -119,7 +120,7 @@ def refilled(made: Lab, keys: int) -> Iterator[None]:
 @contextmanager
 def writing(made: Lab, p99: list[float]) -> Iterator[None]:
     """Overwrite one key each millisecond. Add the 99th percentile of the latency to `p99`, in milliseconds."""
-    slot = made[0].execute_command("CLUSTER KEYSLOT", "k0")
+    slot = key_slot(b"k0")
     one = client(next(port for port, slots in made.primary_ports().items() if slot in slots))
     over, took = threading.Event(), list[float]()
 

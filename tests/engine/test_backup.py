@@ -146,6 +146,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     with lab(directory, 6, password=PASSWORD) as made:
         found = Site(made, directory, "source")
         fill_in(found, 1_000, largest=1_000_000)
+        found.clients().hexpire("hash", 3_600, "f1")
         yield found
 
 
@@ -346,6 +347,7 @@ def test_three_shards_are_restored_to_five_and_those_to_three(
         done = restored(three, backed_up(other, tmp_path / "sets"))
         assert done.exit_code == 0, done.output
         assert_same(site, three)
+        assert three.clients().hpexpiretime("hash", "f1") == site.clients().hpexpiretime("hash", "f1") != [-1]
 
 
 def test_one_shard_comes_back_and_newer_keys_stay(folder: Path, other: Site) -> None:
@@ -359,6 +361,7 @@ def test_one_shard_comes_back_and_newer_keys_stay(folder: Path, other: Site) -> 
         assert clients.dbsize(target_nodes="primaries") == lost["counts"]["keys"]
 
 
+@pytest.mark.long
 def test_a_killed_restore_is_not_proved_and_the_next_one_continues(folder: Path, other: Site, tmp_path: Path) -> None:
     assert killed(2, "after", "tool", *RESTORE, str(other.directory), "--from", str(folder)).returncode == -9
     verified = run("verify", str(other.directory), "--reports", str(tmp_path))
@@ -411,7 +414,7 @@ def test_a_set_is_encrypted_and_signed_in_standard_formats(site: Site, other: Si
     options = ("--recipients", str(recipients), "--signing-key", str(key), "--group", grp.getgrgid(os.getgid()).gr_name)
     folder = backed_up(site, tmp_path / "sets", *options)
     assert {file.stat().st_mode & 0o777 for file in folder.iterdir()} == {0o640}
-    secrets = (b"greet'", b"127.0.0.1", hashlib.sha256(PASSWORD.encode()).hexdigest().encode())
+    secrets = (b"#!lua", b"127.0.0.1", hashlib.sha256(PASSWORD.encode()).hexdigest().encode())
     assert [file for file in folder.iterdir() if any(secret in file.read_bytes() for secret in secrets)] == []
     assert program("age", "-d", "-i", identity, folder / "shard-1.rdb.age").startswith(b"VALKEY")
     assert_refused(restored(other, folder), "[backup-encrypted]")
@@ -427,7 +430,8 @@ def test_a_set_is_encrypted_and_signed_in_standard_formats(site: Site, other: Si
     assert (run("backup", "delete", str(folder)).exit_code, folder.exists()) == (0, False)
 
 
-@pytest.mark.parametrize("tool", ["rclone", pytest.param("restic", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("tool", ["rclone", "restic"])
 def test_a_set_is_copied_elsewhere(site: Site, tmp_path: Path, tool: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
     monkeypatch.setenv("RESTIC_CACHE_DIR", str(tmp_path / "cache"))
@@ -452,6 +456,7 @@ def test_a_limited_backup_copies_files_and_pauses(site: Site, tmp_path: Path, mo
         assert saved.read_bytes() == (folder / shard["file"]).read_bytes()
 
 
+@pytest.mark.long
 def test_a_backup_is_resumed_after_a_full_disk(other: Site, tmp_path: Path) -> None:
     if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "none", tmp_path], check=False).returncode:
         pytest.skip("it needs the right to mount a small file system")

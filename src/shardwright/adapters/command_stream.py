@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from shardwright.adapters.bounded_stream import BoundedStream, TooMuch
 
@@ -16,21 +16,31 @@ MOST_BYTES = 16 << 20
 
 
 class CommandStream:
-    """Wraps a stream that is logged in. Its methods raise `OSError` if the stream breaks, or the time is over."""
+    """A stream that `connect` opens when it is needed. Methods raise `OSError` if it breaks, or the time is over."""
 
-    def __init__(self, stream: socket.socket) -> None:
-        self._stream = BoundedStream(stream, 0, 0)
+    def __init__(self, connect: Callable[[], socket.socket]) -> None:
+        self._connect = connect
+        self._stream: BoundedStream | None = None
         self._due = 0
+
+    def close(self) -> None:
+        """Close the stream. The next `send` opens a new one."""
+        if self._stream is not None:
+            self._stream.close()
+        self._stream, self._due = None, 0
 
     def send(self, commands: Sequence[bytes]) -> None:
         """Send commands, each encoded in the Redis protocol. Does not wait for their replies."""
         data = b"".join(commands)
+        self._stream = self._stream or BoundedStream(self._connect(), 0, 0)
         self._stream.begin(time.monotonic() + SECONDS + len(data) / SLOWEST, MOST_BYTES)
         self._stream.sendall(data)
         self._due += len(commands)
 
     def replies(self) -> list[bytes]:
         """Wait for all replies that are due, and return their lines, such as ``+OK``."""
+        if self._stream is None:
+            return []
         self._stream.begin(time.monotonic() + SECONDS, MOST_BYTES)
         chunks = []
         while self._due > 0:

@@ -7,10 +7,10 @@ slow copy costs it no memory.
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from shardwright.adapters.logged_in_socket import packed
-from shardwright.server.commands import DISKLESS, SEND_SNAPSHOT
+from shardwright.model.wire import Command
 
 CHUNK = 1 << 18
 MARK = 40
@@ -24,14 +24,13 @@ class SnapshotRefused(Exception):
     """The server sends no snapshot; the text says why."""
 
 
-def receive_snapshot(stream: socket.socket, take: Callable[[bytes], object], *, from_disk: bool = False) -> None:
+def receive_snapshot(stream: socket.socket, commands: Sequence[Command], take: Callable[[bytes], object]) -> None:
     """Make a server send a snapshot, and pass it on piece by piece.
 
     Args:
         stream: connected to the server, and logged in.
+        commands: see `server.commands.send_snapshot`.
         take: called with each piece, in order.
-        from_disk: make the server save the snapshot first, as BGSAVE does. Its fork then ends early, however slow
-            `take` is.
 
     Raises:
         SnapshotRefused: the server refuses, or the stream ended too early.
@@ -40,7 +39,7 @@ def receive_snapshot(stream: socket.socket, take: Callable[[bytes], object], *, 
     stream.settimeout(SILENCE_SECONDS)
     rest = b""
     line = b""
-    for command in SEND_SNAPSHOT if from_disk else (DISKLESS, *SEND_SNAPSHOT):
+    for command in commands:
         stream.sendall(packed(command))
         line, rest = _line(stream, rest)
     kind, _, word = line.partition(b":")

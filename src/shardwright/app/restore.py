@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from shardwright.adapters.command_stream import CommandStream
@@ -141,6 +142,7 @@ def write_backup(
     """
     transport, keeper, replace = context.transport, note_keeper(plan.targets), CONSENT in context.allowed
     functions: dict[str, bytes] = {}
+    before = _primaries(plan.targets, transport)
     with local_engine(server) as program, _writers(session, plan.targets, replace=replace) as writers:
         for snapshot in plan.backup.shards:
             with _loaded(source, snapshot, program, plan.targets, context) as reader:
@@ -152,10 +154,16 @@ def write_backup(
         ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
     _save([step for step in plan.saves if step.node != keeper], plan, context)
     require_none(missing_data(writers, functions, plan.backup.expiring, transport, exact=not replace))
-    if [shard.primary for shard in session.mode.settled_shards(transport)] != [s.primary for s in plan.targets]:
-        raise failed("a replica took over during the restore")
+    if changed := _primaries(session.mode.settled_shards(transport), transport).items() - before.items():
+        raise failed(f"{min(changed)[0]} has restarted, taken over, or evicted keys during the restore")
     ask(transport, keeper, END_RESTORE)
     _save([step for step in plan.saves if step.node == keeper], plan, context)  # only now, so without the note
+
+
+def _primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, tuple[str, int]]:
+    """Return what changes if a primary loses keys. Counts don't show that for keys with a time to live."""
+    infos = {str(shard.primary): read_info(transport, shard.primary) for shard in shards}
+    return {name: (info.get("run_id", ""), number(info, "evicted_keys")) for name, info in infos.items()}
 
 
 def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
@@ -189,14 +197,8 @@ def _step(snapshot: ShardSnapshot) -> RestoreShard:
 @contextmanager
 def _writers(session: Session, shards: Sequence[ShardState], *, replace: bool) -> Iterator[list[KeyWriter]]:
     with ExitStack() as streams:
-        writers = []
-        for shard in shards:
-            try:
-                stream = streams.enter_context(closing(connect(session, shard.primary)))
-            except OSError as error:
-                raise failed(f"{shard.primary} does not answer: {error}") from error
-            writers.append(KeyWriter(shard, CommandStream(stream), replace))
-        yield writers
+        opened = (streams.enter_context(closing(CommandStream(partial(connect, session, s.primary)))) for s in shards)
+        yield [KeyWriter(shard, stream, replace) for shard, stream in zip(shards, opened, strict=True)]
 
 
 @contextmanager

@@ -14,11 +14,6 @@ from shardwright.model.wire import Command, Reply
 FLUSH_ALL: Command = ("FLUSHALL",)
 SAVE_SNAPSHOT: Command = ("BGSAVE",)
 """Starts a snapshot. The server refuses while it writes another one, or rewrites its append-only file."""
-SEND_SNAPSHOT: tuple[Command, ...] = (("REPLCONF", "rdb-only", "1"), ("SYNC",))
-"""Makes the server create a snapshot and send it over this connection, and nothing after it. Send each command only
-after the answer to the previous one."""
-DISKLESS: Command = ("REPLCONF", "capa", "eof")
-"""Before `SEND_SNAPSHOT`: lets the fork send the snapshot. Otherwise, it saves a file, and the server sends that."""
 REWRITE_AOF: Command = ("BGREWRITEAOF",)
 """Starts a new append-only file from the data in memory. If the server is saving a snapshot, it does so afterwards."""
 FLUSH_FUNCTIONS: Command = ("FUNCTION", "FLUSH", "SYNC")
@@ -34,6 +29,23 @@ def load_certificate(files: Reply) -> Command:
     """Reload certificate and key from `files`, the reply to `CERTIFICATE_FILES`. Both at once, as they must match."""
     assert isinstance(files, Sequence)
     return ("CONFIG", "SET", *(word for word in files if isinstance(word, bytes)))
+
+
+def send_snapshot(product: str, version: str, *, from_disk: bool) -> tuple[Command, ...]:
+    """Make a server send a snapshot over this connection, and nothing after it. Await each answer before the next command.
+
+    Args:
+        product: that of the server.
+        version: that of the server. Unless it is told, Valkey 9 writes an old format, and fails if a field
+            of a hash has a time to live.
+        from_disk: make it save the snapshot first, as BGSAVE does. Its fork then ends early, however slow the copy is.
+    """
+    options = [("rdb-only", "1")]
+    if not from_disk:
+        options.append(("capa", "eof"))
+    if product == "valkey" and not version.startswith("7."):
+        options.append(("version", version))
+    return (*(("REPLCONF", *option) for option in options), ("SYNC",))
 
 
 def load_function(code: bytes, *, replace: bool = False) -> Command:

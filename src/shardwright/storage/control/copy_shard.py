@@ -19,7 +19,8 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, size
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
-from shardwright.server.replies import number
+from shardwright.server.commands import send_snapshot
+from shardwright.server.replies import number, product_of
 from shardwright.storage.control.ask_servers import read_info
 from shardwright.storage.control.backup_directory import checksum, create_file, writing
 from shardwright.storage.control.set_writer import SetWriter
@@ -90,6 +91,7 @@ class ShardCopier:
     def _receive(self, step: CopyShard, file: Path, phase: str) -> None:
         limit = BandwidthLimit(self.context.clock, self.context.bytes_per_second)
         progress = spaced(self.context.progress, self.context.clock.now)
+        commands = send_snapshot(*product_of(read_info(self.context.transport, step.node)), from_disk=limit.limited)
         with writing(file), create_file(file) as sink:
 
             def take(data: bytes) -> None:
@@ -101,7 +103,7 @@ class ShardCopier:
 
             try:
                 with closing(self.connect(step.node)) as stream:
-                    receive_snapshot(stream, take, from_disk=limit.limited)
+                    receive_snapshot(stream, commands, take)
             except (OSError, SnapshotRefused) as error:
                 raise _not_sent(step, str(error)) from error
 

@@ -72,8 +72,11 @@ class KeyWriter:
     def finish(self) -> None:
         """Wait until the primary and its replicas have all keys. For errors, see `restore_keys`."""
         self._confirm()
-        self._await_replicas()
+        if self._ahead:
+            self._await_replicas()
+        self.stream.close()  # a server may drop idle clients while the next snapshot loads
         self._sampled.clear()
+        self._database = 0
 
     def _confirm(self) -> None:
         with self._connected():
