@@ -1,6 +1,6 @@
 """Measures backup and restore against valkey-cli, and the latency of a client during a backup.
 
-    python -m benchmarks.backup [--keys 300000] [--rounds 2] [--keep]
+    python -m benchmarks.backup [--keys 100000] [--rounds 2] [--keep]
 
 Three shards with one replica each run on loopback. Each time is that of whole commands, with their start.
 """
@@ -30,7 +30,7 @@ name: bench
 engine: valkey
 spread: none
 hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
-persistence: {{aof: false, save: []}}
+persistence: {{aof: false, save: ["3600 1"]}}
 settings: {{repl-diskless-sync-delay: 0}}
 """
 SHARDWRIGHT = Path(sys.executable).with_name("shardwright")
@@ -39,7 +39,7 @@ Figures = dict[str, list[float]]
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--keys", type=int, default=300_000)
+    parser.add_argument("--keys", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
