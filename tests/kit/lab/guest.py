@@ -10,6 +10,8 @@ import itertools
 import os
 import signal
 import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from tests.kit.lab.common import LabError, install_tools, run, wait_for
@@ -61,19 +63,57 @@ exec chroot . /bin/sh -c '
 """
 
 
+def install_guest_tools() -> None:
+    """Install the kernel, the NFS client and the NFS server, if they are missing."""
+    if missing := missing_tools(TOOLS):
+        install_tools(missing, TOOLS)
+
+
+@contextmanager
+def user_mode_linux(home: Path, network: Network, number: int, words: str) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a kernel with these words on its command line, connected to the lab's network as host `number`.
+
+    It gets one CPU: each system call of a guest switches between two processes, which is slow across CPUs.
+    """
+    port, cpus = network.port(number), sorted(os.sched_getaffinity(0))
+    run("ip", "tuntap", "add", port, "mode", "tap")
+    run("ip", "link", "set", port, "master", network.bridge, "up")
+    net = f"vec0:transport=tap,ifname={port},depth=64,gro=1,mac={network.hardware_address(number)}"
+    words = f"umid={port} {net} mem=768M {words} con=null con0=null,fd:1 console=tty0 quiet"
+    with (home / "console.log").open("wb") as log:
+        kernel = subprocess.Popen(
+            ["taskset", "-c", str(cpus[number % len(cpus)]), "linux.uml", *words.split()],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            start_new_session=True,
+            env={**os.environ, "HOME": str(home), "TMPDIR": "/dev/shm"},
+        )
+    try:
+        yield kernel
+    finally:
+        # The guest's processes are processes of this machine, in one session. If only the first one were killed, the
+        # others would run on, as root and out of control.
+        for ending in (signal.SIGSTOP, signal.SIGKILL):
+            left = run("ps", "-s", str(kernel.pid), "-o", "pid=", check=False).stdout.split()
+            run("kill", f"-{ending}", *sorted(left, key=lambda pid: pid == str(kernel.pid)), check=False)
+        kernel.wait(30)
+        run("ip", "link", "delete", port, check=False)
+
+
 class Guest:
     """A guest in a lab's network. Use it as a context manager: at its end, nothing is left of it."""
 
-    def __init__(self, home: Path, network: Network, number: int) -> None:
-        self.home, self.network, self.number = home, network, number
+    def __init__(self, home: Path, network: Network, number: int, disk: Path | None = None) -> None:
+        """`disk` is an image that the guest sees as /dev/ubda."""
+        self.home, self.network, self.number, self.disk = home, network, number, disk
         self.address = network.address(number)
         self._names = map(str, itertools.count())
         self._kernel: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> Guest:
-        if missing := missing_tools(TOOLS):
-            install_tools(missing, TOOLS)
-        jobs, init, port = self.home / "jobs", self.home / "init", self.network.port(self.number)
+        install_guest_tools()
+        jobs, init = self.home / "jobs", self.home / "init"
         jobs.mkdir(parents=True)
         values = {"jobs": str(jobs), "name": f"h{self.number}", "address": self.address}
         text = INIT
@@ -81,36 +121,17 @@ class Guest:
             text = text.replace(f"{{{name}}}", value)
         init.write_text(text)
         init.chmod(0o755)
-        run("ip", "tuntap", "add", port, "mode", "tap")
-        run("ip", "link", "set", port, "master", self.network.bridge, "up")
-        net = f"vec0:transport=tap,ifname={port},depth=64,gro=1,mac={self.network.hardware_address(self.number)}"
-        words = (
-            f"mem=768M root=/dev/root rootfstype=hostfs rootflags=/ ro init={init} con=null con0=null,fd:1 console=tty0"
+        words = f"root=/dev/root rootfstype=hostfs rootflags=/ ro init={init}" + (
+            f" ubd0={self.disk}" if self.disk else ""
         )
-        with (self.home / "console.log").open("wb") as log:
-            self._kernel = subprocess.Popen(
-                ["linux.uml", f"umid={port}", net, *words.split(), "quiet"],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-                env={**os.environ, "HOME": str(self.home), "TMPDIR": "/dev/shm"},
-            )
-        self.exec("true", timeout=120)
+        with ExitStack() as stack:
+            self._kernel = stack.enter_context(user_mode_linux(self.home, self.network, self.number, words))
+            self.exec("true", timeout=120)
+            self._end = stack.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:
-        """End the guest.
-
-        Its processes are processes of this machine, in one session. If only the first one were killed, the others would
-        run on, as root and out of control.
-        """
-        assert self._kernel is not None
-        for number in (signal.SIGTERM, signal.SIGKILL):
-            for left in run("ps", "-s", str(self._kernel.pid), "-o", "pid=", check=False).stdout.split():
-                run("kill", f"-{number}", left, check=False)
-        self._kernel.wait(30)
-        run("ip", "link", "delete", self.network.port(self.number), check=False)
+        self._end.close()
 
     def run(self, _: object, command: str, stdin: str, seconds: float) -> tuple[int, str, str]:
         """Run a command as root in the guest: its exit code and output. Like a connection of `SshTunnels`."""
@@ -144,6 +165,7 @@ class NfsServer:
         self._server: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> NfsServer:
+        install_guest_tools()
         self.directory.mkdir(parents=True)
         self.start()
         return self
