@@ -123,7 +123,7 @@ def _forecast(environment: Environment) -> tuple[PlaceForecast, ...]:
     """Return what a deploy would change on the hosts."""
     from shardwright.platforms.hosts.control.forecast import forecast
 
-    with _access(environment) as access:
+    with host_access(environment) as access:
         return forecast(access)
 
 
@@ -131,8 +131,19 @@ def _judge(environment: Environment) -> tuple[HostSummary, ...]:
     """Return what is wrong on the hosts."""
     from shardwright.platforms.hosts.control.check_hosts import check_hosts
 
-    with _access(environment) as access:
+    with host_access(environment) as access:
         return check_hosts(access)
+
+
+def require_hosts(environment: Environment) -> None:
+    """Refuse a command for the storage of hosts if the servers are pods.
+
+    Raises:
+        PlanError: ``not-on-hosts``.
+    """
+    if environment.spec.platform is not Platform.HOSTS:
+        hint = "its volumes are those of the StorageClass or export in kubernetes.storage"
+        raise PlanError("not-on-hosts", f"{environment.spec.name} runs in pods, not on hosts", hint=hint)
 
 
 def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple[Finding, ...]], ...]:
@@ -142,20 +153,18 @@ def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple
         PlanError: ``not-on-hosts``.
         ObservationError: a host or its storage does not answer.
     """
-    if environment.spec.platform is not Platform.HOSTS:
-        hint = "its volumes are those of the StorageClass or export in kubernetes.storage"
-        raise PlanError("not-on-hosts", f"{environment.spec.name} runs in pods, not on hosts", hint=hint)
+    require_hosts(environment)
     from shardwright.platforms.hosts.control.check_storage import fsync_of, measure_host
     from shardwright.platforms.hosts.control.parallel import run_parallel
     from shardwright.platforms.hosts.storage_verdict import judge
 
-    with _access(environment) as access:
+    with host_access(environment) as access:
         found = run_parallel(lambda host: measure_host(access, host), environment.spec.hosts)
     return tuple((state, tuple(judge(state, fsync_of(environment.spec)))) for states in found for state in states)
 
 
 @contextmanager
-def _access(environment: Environment) -> Iterator[HostAccess]:
+def host_access(environment: Environment) -> Iterator[HostAccess]:
     """Provide access to the hosts, over connections that are closed at the end."""
     from shardwright.platforms.hosts.control.host_access import HostAccess
     from shardwright.platforms.hosts.control.host_shell import HostShell

@@ -23,6 +23,7 @@ CONSENTS = frozenset(
         "fences-node",
         "keeps-data-on-nfs",
         "keeps-data-on-slow-storage",
+        "kills-primary",
         "leaves-other-cluster",
         "loses-shard",
         "moves-most-slots",

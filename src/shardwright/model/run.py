@@ -24,6 +24,7 @@ class Command(StrEnum):
     STATUS = "status"
     BACKUP = "backup"
     RESTORE = "restore"
+    REMOUNT = "remount"
     BACKUP_DRILL = "backup-drill"
 
 

@@ -7,7 +7,7 @@ It is small on purpose. Extend it only when a use case needs more.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -164,6 +164,14 @@ class Mode(Protocol):
 
         Raises:
             PlanError: ``slots-unsettled``: a primary is missing, a slot is moving, or the servers disagree.
+        """
+
+    def hand_over(self, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
+        """Let replicas take over from the `leaving` servers, which can't write to their disks. Returns the plan.
+
+        Raises:
+            PlanError: ``hazard-not-allowed``: no replica can take over. With `dry`, nothing is raised or changed.
+            ApplyError: a failover was refused, or did not end.
         """
 
     def status(self, context: RunContext) -> Report:

@@ -10,7 +10,8 @@ MAXCLIENTS = "maxclients"
 DISK_HINT = (
     "make room or repair the disk there (df -h, dmesg), or, where its log says that it can't fork, memory: sysctl "
     "vm.overcommit_memory=1; then on that node: BGSAVE, and BGREWRITEAOF if it keeps an append-only file; don't restart "
-    "it before: what it has in memory is not on its disk"
+    "it before: what it has in memory is not on its disk. If its log says 'Stale file handle': "
+    f"shardwright storage remount {ENVIRONMENT}"
 )
 """What to do about a server that can't write to its disk."""
 DELETED = "its data directory was deleted"

@@ -19,11 +19,6 @@ MEANINGLESS = {
     "bus_offset": "only nodes of a cluster have a bus",
 }
 """Top-level fields that have no meaning with Sentinels, and why."""
-NOT_YET = {
-    "storage": "mount the file system yourself, and name it in paths.data",
-    "mounts": "mount the file system yourself, and name it in paths.data",
-}
-"""Top-level fields that a later version will support with Sentinels, and what to do until then."""
 
 
 def settle(draft: Draft) -> None:
@@ -49,9 +44,6 @@ def check(draft: Draft) -> None:
     for name, reason in MEANINGLESS.items():
         if draft.given(name):
             draft.refuse("not-with-sentinels", (name,), name, "none with mode: sentinel", reason, key=True)
-    for name, hint in NOT_YET.items():
-        if draft.given(name):
-            _not_yet(draft, (name,), name, f"no {name}", hint)
     _place(draft)
     _settings(draft)
     section = draft.get("sentinel", SentinelSection)

@@ -149,6 +149,10 @@ class Guest:
         out, err = (Path(f"{name}.{kind}").read_text(errors="replace") for kind in ("out", "err"))
         return int(Path(f"{name}.code").read_text()), out, err
 
+    def share(self, directory: Path) -> None:
+        """Let the guest read a directory of this machine, even below /tmp, where it has its own files."""
+        self.exec(f"mount --mkdir -t hostfs none {directory} -o ro,{directory}")
+
     def exec(self, command: str, timeout: float = 60) -> str:
         """The output of a command that must succeed. The timeout is in seconds."""
         code, out, err = self.run(None, command, "", timeout)

@@ -14,6 +14,7 @@ from shardwright.platforms.hosts.blueprint import Blueprint, Mount
 from shardwright.platforms.hosts.changes import Change, Stage
 from shardwright.platforms.hosts.data_directories import busy_mounts, data_on_nfs, moved_data
 from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.stale_mounts import lost_directories, remount_changes, stale_errors
 from shardwright.platforms.hosts.state import HostState, MountState
 from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse
 from shardwright.spec.mounts import StorageUse
@@ -106,3 +107,28 @@ def test_the_verdict_depends_on_the_use(use: str, mount: MountState, slowest: fl
     sync = (0.001, slowest) if slowest else None
     state = StorageState("h1", "/srv", StorageUse(use), mount, sync=sync, free=1 << 30)
     assert [f"{finding.code} {finding.severity}" for finding in judge(state, "everysec")] == codes
+
+
+def test_a_stale_mount_stops_a_deploy_and_is_mounted_again(exported: Blueprint, running: HostState) -> None:
+    assert not [*stale_errors("h1", exported, running), *remount_changes(exported, running)]
+    stale = replace(running, stale=("h1:6379",))
+    (error,) = stale_errors("h1", exported, stale)
+    assert "shardwright storage remount" in error.hint
+    assert [change.text.split()[0] for change in remount_changes(exported, stale)] == ["kill", "unmount", "mount"]
+
+
+def test_data_is_given_up_only_if_its_mounted_export_lacks_it(exported: Blueprint, bare: HostState) -> None:
+    unmounted = replace(bare, adopted=(6379,))
+    empty = replace(unmounted, mounted=(("/var/lib/shardwright", replace(NFS, source="nfs1:/new/h1")),))
+    assert [hazard.code for hazard, _ in lost_directories(exported, empty)] == ["adopts-mount"]
+    another = replace(unmounted, mounted=(("/var/lib/shardwright", NFS),))
+    for state in (unmounted, another, replace(empty, stale=("h1:6379",))):
+        assert not [*lost_directories(exported, state)]
+
+
+def test_only_a_process_in_the_data_directory_is_killed(tmp_path: Path) -> None:
+    script = f'{script_text("services.sh")}\n{script_text("remove.sh")}\nkill_instance direct none "$@"'
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=tmp_path) as process:
+        for directory, ended in ((tmp_path / "other", None), (tmp_path, -9)):
+            subprocess.run(["sh", "-c", script, "sh", directory, str(process.pid)], check=True, timeout=90)
+            assert process.poll() == ended

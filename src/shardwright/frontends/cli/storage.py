@@ -1,4 +1,4 @@
-"""`shardwright storage check`: measures the directories for data and backups on the hosts."""
+"""`shardwright storage check | remount`: measures and repairs the storage of the hosts."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ import json
 import shutil
 import sys
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import asdict
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -22,7 +24,7 @@ TITLES = ("host", "use", "verdict", "path", "median write", "slowest 1 %", "free
 
 @click.group()
 def storage() -> None:
-    """Check where servers keep their data, and where backups go."""
+    """Check where servers keep their data, and where backups go; repair NFS mounts."""
 
 
 @storage.command("check")
@@ -50,6 +52,34 @@ def check(environment: str, as_json: bool) -> None:
             click.echo(printable(f"{finding.severity}: {finding.subject}: {finding.message} [{finding.code}]"))
             click.echo(f"  hint: {finding.hint}")
     sys.exit(any(verdict(findings) == "unfit" for _, findings in found))
+
+
+@storage.command("remount")
+@environment_argument
+@click.option("--allow", multiple=True, metavar="HAZARD", help="Allow this hazard. May be repeated.")
+@click.option("--dry", is_flag=True, help="Show the steps; change nothing.")
+@click.option("--reports", type=click.Path(file_okay=False, path_type=Path), default=Path("reports"), show_default=True)
+@exits_with_code
+def remount(environment: str, allow: tuple[str, ...], dry: bool, reports: Path) -> None:
+    """Repair stale NFS mounts: let replicas take over, kill the servers there, and mount again. Then deploy."""
+    from shardwright.app.platforms import open_platform
+    from shardwright.app.remount import preview_remount
+    from shardwright.app.remount import remount as remounting
+    from shardwright.app.run_options import read_consents
+    from shardwright.app.session import Options, Session
+    from shardwright.model.option_words import for_apply, for_environment
+    from shardwright.model.run import Command
+    from shardwright.report.terminal import progress_to
+
+    options = Options(read_consents(allow), reports=reports)
+    with open_platform(read_environment(find_file(environment)), lock=not dry) as (there, platform):
+        session = Session(
+            there, platform, Command.REMOUNT, options, lambda: closing(progress_to(sys.stderr)), wording=for_apply
+        )
+        lines = preview_remount(session) if dry else remounting(session)
+    click.echo(for_environment(there.place)("\n".join(lines)) or "no mount is stale; nothing was changed")
+    if lines and not dry:
+        click.echo(f"the servers there are stopped; to start them: shardwright deploy {there.place}")
 
 
 def _row(state: StorageState, findings: Sequence[Finding]) -> tuple[str, ...]:

@@ -5,13 +5,14 @@ Each use case is a module of `control`. Modules that few runs need are imported 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import Placement
+from shardwright.model.plan import Plan
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -117,6 +118,12 @@ class ClusterMode:
         from shardwright.modes.cluster.settled_shards import settled_shards
 
         return settled_shards(*read_fitted_state(self.topology, transport))
+
+    def hand_over(self, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
+        """See `Mode.hand_over`."""
+        from shardwright.modes.cluster.control.hand_over import hand_over
+
+        return hand_over(self.topology, context, leaving, dry=dry)
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlacedServer, Placement
+from shardwright.model.plan import Plan
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -108,6 +109,12 @@ class SentinelMode:
         from shardwright.modes.sentinel.settled_shards import settled_shards
 
         return settled_shards(observe(self.topology, transport))
+
+    def hand_over(self, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
+        """See `Mode.hand_over`."""
+        from shardwright.modes.sentinel.control.hand_over import hand_over
+
+        return hand_over(self.topology, context, leaving, dry=dry)
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""

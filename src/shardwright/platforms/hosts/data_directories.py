@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint import Blueprint, Instance
-from shardwright.platforms.hosts.mounted_exports import other_export, servers_on
+from shardwright.platforms.hosts.mounted_exports import instances_on, other_export
 from shardwright.platforms.hosts.running_instances import is_running, server_process
 from shardwright.platforms.hosts.state import HostState, ProcessState
 from shardwright.server.limits import COPY_FIRST
@@ -54,7 +54,7 @@ def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     """A hazard for each data directory that is to be on another NFS export than before, or was moved."""
     stopped = tuple(_stopped(blueprint, state))
     for mount in blueprint.mounts:
-        here = [i.name for i in servers_on(mount, blueprint) if i in stopped]
+        here = [i.name for i in instances_on(mount, blueprint) if i in stopped]
         if here and (before := other_export(mount, state)):
             text = (
                 f"{mount.source} is to replace {before} on {mount.target}: {', '.join(here)} would go on with the data "
@@ -75,13 +75,13 @@ def data_on_nfs(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     first: dict[str, list[str]] = {}
     new = [i for i in _stopped(blueprint, state) if i.endpoint.port not in state.adopted]
     for mount in blueprint.mounts:
-        if mount.fstype.startswith("nfs") and (names := [i.name for i in servers_on(mount, blueprint) if i in new]):
+        if mount.fstype.startswith("nfs") and (names := [i.name for i in instances_on(mount, blueprint) if i in new]):
             first[mount.source] = names
     for source, names in first.items():
         text = (
             f"{', '.join(names)} would keep data on {source}. When that file server does not answer, they stop in the "
-            "midst of a write, and replicas take over after cluster-node-timeout. If the export is replaced, they "
-            "refuse all writes until they are restarted. Local disks have neither problem"
+            "midst of a write, and replicas take over. If the export is replaced, they "
+            "refuse all writes until it is mounted again. Local disks have neither problem"
         )
         yield Hazard("keeps-data-on-nfs", names[0], text)
 
@@ -89,7 +89,7 @@ def data_on_nfs(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
 def busy_mounts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
     """An error for each NFS mount that is to be replaced while servers use it."""
     for mount in blueprint.mounts:
-        running = [i for i in servers_on(mount, blueprint) if is_running(i, state, blueprint.manager)]
+        running = [i for i in instances_on(mount, blueprint) if is_running(i, state, blueprint.manager)]
         if running and (before := other_export(mount, state)):
             yield PlanError(
                 "mount-in-use",

@@ -14,6 +14,6 @@ def other_export(mount: Mount, state: HostState) -> str:
     return now.source
 
 
-def servers_on(mount: Mount, blueprint: Blueprint) -> tuple[Instance, ...]:
-    """The servers whose data is below a mount point."""
-    return tuple(i for i in blueprint.servers if f"{i.data}/".startswith(f"{mount.target.rstrip('/')}/"))
+def instances_on(mount: Mount, blueprint: Blueprint) -> tuple[Instance, ...]:
+    """The servers and Sentinels whose data is below a mount point."""
+    return tuple(i for i in blueprint.instances if f"{i.data}/".startswith(f"{mount.target.rstrip('/')}/"))

@@ -76,6 +76,7 @@ class _Reader:
             appendonly=tuple((r[0], r[1].strip("\"'")) for r in self.all("appendonly") if r[1]),
             trust=next(((r[0].replace("|", "\n"), r[1].replace("|", "\n")) for r in self.all("trust")), ("", "")),
             clients=tuple((r[0], (int(r[1]), int(r[2]))) for r in self.all("clients")),
+            stale=tuple(r[0] for r in self.all("stale")),
             restoring=tuple(r[0] for r in self.all("restoring")),
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),
             sidecars=tuple((_number(r[0]), r[1]) for r in self.all("sidecar")),

@@ -26,6 +26,7 @@ from shardwright.platforms.hosts.refused_changes import data_elsewhere, refused_
 from shardwright.platforms.hosts.running_instances import is_running, server_process
 from shardwright.platforms.hosts.script_errors import subject, sudo_rule
 from shardwright.platforms.hosts.sidecars import program_refusals
+from shardwright.platforms.hosts.stale_mounts import stale_errors
 from shardwright.platforms.hosts.state import HostState
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
@@ -38,13 +39,10 @@ NEEDED = ("paths", "instances", "mounts", "disks")
 def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: HostState) -> tuple[ShardwrightError, ...]:
     """The errors that forbid any change on this host; empty if there are none."""
     who = subject(host)
-    if not state.complete:
-        return (_unseen(who, state),)
-    needs_root = blueprint.user is not None
-    if needs_root and state.uid != 0:
-        return (no_root(host, state),)
-    if blind := [part for part in state.silent if part.partition(" ")[0] in NEEDED]:
-        return (_hanging(who, blueprint, blind),)
+    if error := blind_spot(host, blueprint, state):
+        return (error,)
+    if stale := tuple(stale_errors(who, blueprint, state)):
+        return stale
     if state.drill:
         return (_drilled(who, state),)
     if state.restoring and not is_restoring(spec.security):
@@ -63,6 +61,19 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *shared_directories(who, blueprint, state),
     ]
     return (*found, *refused_changes(who, blueprint, state), *_services(who, blueprint, state))
+
+
+def blind_spot(host: HostSpec, blueprint: Blueprint, state: HostState) -> ShardwrightError | None:
+    """The error for a state that may lack data which the host has; None if the host was seen completely."""
+    who = subject(host)
+    if not state.complete:
+        return _unseen(who, state)
+    needs_root = blueprint.user is not None
+    if needs_root and state.uid != 0:
+        return no_root(host, state)
+    if blind := [part for part in state.silent if part.partition(" ")[0] in NEEDED]:
+        return _hanging(who, blueprint, blind)
+    return None
 
 
 def _unseen(who: str, state: HostState) -> ShardwrightError:

@@ -121,7 +121,7 @@ def _nfs(state: StorageState, where: str) -> Iterator[Finding]:
     if state.use is StorageUse.DATA:
         text = (
             f"{where}: servers keep their data on NFS. They stop while its server does not answer, and replicas take "
-            "over. After its export was replaced, they refuse writes until they are restarted"
+            "over. After its export was replaced, they refuse writes until it is mounted again"
         )
         yield Finding(
             "data-on-nfs", Severity.WARNING, state.host, text, "use local disks for data, and NFS for backups"

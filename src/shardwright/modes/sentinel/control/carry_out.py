@@ -36,11 +36,15 @@ _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
 
 @dataclass(frozen=True, slots=True)
 class PhaseRunner:
-    """Carries out phases of plans for `topology`. `known` has what the hosts reported about the server processes."""
+    """Carries out phases of plans for `topology`. `known` has what the hosts reported about the server processes.
+
+    With `whole`, a phase ends only when all servers and Sentinels answer and know each other.
+    """
 
     topology: Topology
     context: RunContext
     known: RestartNeeds
+    whole: bool = True
 
     def carry_out(self, phase: Phase, before: State) -> None:
         """Carry out a phase that was planned on `before`, and wait until it took effect.
@@ -108,7 +112,8 @@ class PhaseRunner:
             lacking = unmet(phase, self.topology, before, state)
             if phase.until is Until.TESTED and not state.silences:
                 lacking = trial.lacks(state.servers, lacking)
-            detail = next((f"{seat} {lack}" for seat, lack in lacking.items()), awaited(phase, self.topology, state))
+            detail = next((f"{seat} {lack}" for seat, lack in lacking.items()), "")
+            detail = detail or (awaited(phase, self.topology, state) if self.whole else "")
             if not detail:
                 self._tell(phase, Moment.FINISHED)
                 return

@@ -115,6 +115,11 @@ def await_settled(topology: Topology, context: RunContext, *, repairing: bool = 
     return _wait("answers", lambda s: (unsettled(s), patience + SETTLE_LIMIT * bool(busy(s))), topology, context)[0]
 
 
+def await_failover_end(topology: Topology, context: RunContext) -> State:
+    """Wait until no failover is going on. Returns the last state, even if time runs out."""
+    return _wait("answers", lambda state: (unsettled(state), SETTLE_LIMIT), topology, context)[0]
+
+
 def await_contact(phase: str, copying: float, topology: Topology, context: RunContext) -> State:
     """Wait until all replicas have full copies, for at most `copying` seconds, and the Sentinels know all members.
 

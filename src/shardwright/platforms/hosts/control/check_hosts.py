@@ -17,6 +17,7 @@ from shardwright.platforms.hosts.data_directories import shared_directories
 from shardwright.platforms.hosts.host_findings import HostSummary
 from shardwright.platforms.hosts.running_instances import is_running
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.stale_mounts import stale_errors
 from shardwright.spec.model import HostSpec
 
 START_HINT = "run a deploy: it starts it"
@@ -36,7 +37,7 @@ def check_hosts(access: HostAccess) -> tuple[HostSummary, ...]:
         except ShardwrightError as error:
             return HostSummary(host.name, looked=False, unseen=error.message)
         access.judge(inspection)
-        errors = shared_directories(subject(host), blueprint, state)
+        errors = (*shared_directories(subject(host), blueprint, state), *stale_errors(subject(host), blueprint, state))
         faults = [Finding(e.code, Severity.ERROR, host.name, e.message, e.hint) for e in errors]
         faults += [
             Finding("restart-needed", Severity.WARNING, i.name, f"{i.name}: its binary was replaced", RESTART_HINT)

@@ -13,6 +13,7 @@ from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
 from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.stale_mounts import stale_errors
 from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse
 from shardwright.spec.model import ClusterSpec, HostSpec
 from shardwright.spec.mounts import StorageUse
@@ -25,10 +26,13 @@ def measure_host(access: HostAccess, host: HostSpec) -> tuple[StorageState, ...]
 
     Raises:
         ObservationError: the host or its storage does not answer, or a directory is missing.
+        PlanError: ``storage-stale``.
     """
     inspection = HostInspection(host)
     access.look(inspection)
-    blueprint, _ = inspection.blueprint_and_state
+    blueprint, state = inspection.blueprint_and_state
+    for error in stale_errors(subject(host), blueprint, state):
+        raise error
     places = [(blueprint.servers[0].data, StorageUse.DATA)]
     places += [(path, StorageUse.BACKUP) for path in access.spec.backups]
     return tuple(measure(access, host, blueprint, path, use, again=True) for path, use in places)

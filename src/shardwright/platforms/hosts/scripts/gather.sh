@@ -372,7 +372,18 @@ one_mount() {
   awk -v t="$1" '$2 == t { print "mounted\t" $2 "\t" $1 "\t" $3 "\t" $4 }' /proc/self/mounts | tail -n 1
   awk -v t="$1" '$1 !~ /^#/ && $2 == t { print "fstab\t" $2 "\t" $1 "\t" $3 "\t" $4 }' /etc/fstab 2>/dev/null | tail -n 1
 }
-part_mounts() { each "$SW_MOUNTS" one_mount; }
+
+one_handle() { # of an instance. `stat -f` always asks the file server, where `stat` may answer from a cache.
+  data=${1#*|*|} pid=$(one_pidfile "$1")
+  case $(LC_ALL=C stat -f -c %T "${data%%|*}" ${pid:+"/proc/$pid/cwd"} 2>&1) in
+    *'Stale '*'file handle'*) say stale "${1%%|*}" ;;
+  esac
+}
+
+part_mounts() {
+  each "$SW_MOUNTS" one_mount
+  [ -z "$SW_MOUNTS" ] || each "$SW_INSTANCES" one_handle
+}
 
 one_place() { # the nearest directory that exists, for the path may not be there yet
   place=$1

@@ -92,3 +92,30 @@ drop_account_unless_used() { # <name>: another cluster of this host has files of
   if getent group "$1" >/dev/null 2>&1; then groupdel "$1" 2>/dev/null || delgroup "$1"; fi
   return 0
 }
+
+works_in() { # <pid> <directory>
+  case $(readlink "/proc/$1/cwd" 2>/dev/null) in "$2" | "$2 (deleted)") ;; *) return 1 ;; esac
+}
+
+kill_instance() { # <manager> <service> <data directory> [pid]: tells the manager first, so that it does not restart it
+  case $1 in
+    systemd)
+      systemctl stop --no-block "$2" || return 1
+      systemctl kill -s KILL "$2" 2>/dev/null
+      timeout 60 systemctl stop "$2" || refuse mount-failed "$2 has not ended 60 s after SIGKILL" "journalctl -u $2"
+      ;;
+    openrc) timeout 60 rc-service -q "$2" stop & ;;
+  esac
+  end=$(($(seconds) + 60))
+  while works_in "${4-none}" "$3"; do
+    [ "$(seconds)" -lt $end ] || refuse mount-failed "pid $4 has not ended 60 s after SIGKILL" "reboot the host"
+    kill -9 "$4"
+    sleep 1
+  done
+  wait
+}
+
+detach() { # <mount point>: even if a shell still stands in it
+  said=$(timeout 60 umount -l "$1" 2>&1) ||
+    refuse mount-failed "umount $1: ${said:-no answer within 60 s}" "try on the host: umount -fl $1"
+}

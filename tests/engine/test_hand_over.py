@@ -1,0 +1,59 @@
+"""Replicas take over from real servers that can't write: their directories are deleted, which acts like a stale mount."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from tests.kit.clusters import assert_kept, client, eventually, fill, lab, port_of
+from tests.kit.ports import block
+from tests.kit.sentinels import Machine
+from tests.kit.servers import bundled_binary
+
+from shardwright.app.session import Session
+from shardwright.errors import PlanError
+from shardwright.model.run import Command
+from shardwright.modes.cluster.control.hand_over import hand_over
+from shardwright.platforms.hosts.platform import HostsPlatform
+
+pytestmark = pytest.mark.engine
+
+
+def test_a_replica_takes_over_unless_it_or_the_majority_is_affected_too(tmp_path: Path) -> None:
+    with lab(tmp_path, settings={"cluster-node-timeout": "60000"}) as made:
+        assert made.deploy().healthy
+        pairs = fill(made)
+        *_, other, shard = made.topology.shards
+        (replica,) = set(shard.members) - {shard.primary}
+        shutil.rmtree(made.servers[made.ports.index(port_of(shard.primary))].directory)
+        for also, why in ((replica, "no replica"), (other.primary, "only 1 of 3 primaries can vote")):
+            with pytest.raises(PlanError, match=f"kills-primary.*{why}"):
+                hand_over(made.topology, made.context(), [shard.primary, also], dry=False)
+        planned = hand_over(made.topology, made.context(), [shard.primary], dry=True)
+        assert client(port_of(replica)).role()[0] == "slave"
+
+        assert hand_over(made.topology, made.context(), [shard.primary], dry=False) == planned
+        assert client(port_of(replica)).role()[0] == "master"
+        eventually(lambda: bool(made.primary_ports().get(port_of(replica))), "the others know the new primary")
+        assert_kept(made, pairs)
+
+
+def test_sentinels_hand_over_to_a_replica_that_stays(tmp_path: Path) -> None:
+    with block(5) as ports, ExitStack() as ending:
+        machine = Machine(tmp_path, bundled_binary(), ports[:3], "sentinel: {primary_name: cache, down_after: 600}")
+        ending.callback(lambda: [machine.kill(port) for port in [*machine.running]])
+        machine.start()
+        machine.deploy()
+        machine.at(ports[0]).set("greeting", "hello")
+        for port in (ports[0], machine.sentinel_ports[0]):
+            shutil.rmtree(tmp_path / str(port))
+        session = Session(machine.environment, HostsPlatform(), Command.REMOUNT)
+        context, seats = ending.enter_context(session.context()), session.mode.servers.nodes
+        with pytest.raises(PlanError, match="kills-primary"):
+            session.mode.hand_over(context, seats, dry=False)
+        session.mode.hand_over(context, seats[:2], dry=False)
+        heir = machine.at(ports[2])
+        assert (machine.primary(), heir.role()[0], heir.get("greeting")) == (ports[2], "master", "hello")
+        assert heir.config_get("replica-priority") == {"replica-priority": "100"}
