@@ -16,7 +16,7 @@ from shardwright.platforms.hosts.data_directories import busy_mounts, data_on_nf
 from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.stale_mounts import lost_directories, remount_changes, stale_errors
 from shardwright.platforms.hosts.state import HostState, MountState
-from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse
+from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse, with_wanted_export
 from shardwright.spec.mounts import StorageUse
 
 __all__ = ["sh"]
@@ -132,3 +132,9 @@ def test_only_a_process_in_the_data_directory_is_killed(tmp_path: Path) -> None:
         for directory, ended in ((tmp_path / "other", None), (tmp_path, -9)):
             subprocess.run(["sh", "-c", script, "sh", directory, str(process.pid)], check=True, timeout=90)
             assert process.poll() == ended
+
+
+@pytest.mark.parametrize(("source", "codes"), [("nfs1:/new/h1/", []), ("nfs1:/old/h1", ["storage-unfit"])])
+def test_a_directory_must_be_on_the_wanted_export(exported: Blueprint, source: str, codes: list[str]) -> None:
+    state = StorageState("h1", "/var/lib/shardwright", StorageUse.BACKUP, replace(NFS, source=source))
+    assert [finding.code for finding in judge(with_wanted_export(state, exported.mounts), "")] == codes

@@ -7,9 +7,10 @@ The limits for synced writes come from what they do to a server. With `appendfsy
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from shardwright.model.report import Finding, Severity
+from shardwright.platforms.hosts.blueprint import Mount
 from shardwright.platforms.hosts.state import MountState
 from shardwright.spec.mounts import StorageUse
 
@@ -69,6 +70,15 @@ def parse(host: str, path: str, use: StorageUse, lines: Iterable[str]) -> Storag
         free=blocks * size,
         files=free_files if all_files else None,
     )
+
+
+def with_wanted_export(state: StorageState, mounts: Iterable[Mount]) -> StorageState:
+    """The state, with a fault if the directory is not on the NFS export that `cluster.yml` mounts there."""
+    for mount in mounts:
+        below = mount.fstype.startswith("nfs") and f"{state.path}/".startswith(f"{mount.target}/")
+        if below and state.mount.source.rstrip("/") != mount.source.rstrip("/"):
+            return replace(state, faults=(f"{mount.source} is not mounted on {mount.target}", *state.faults))
+    return state
 
 
 def judge(state: StorageState, fsync: str) -> Iterator[Finding]:

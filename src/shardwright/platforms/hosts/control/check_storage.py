@@ -14,7 +14,7 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.stale_mounts import stale_errors
-from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse
+from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse, with_wanted_export
 from shardwright.spec.model import ClusterSpec, HostSpec
 from shardwright.spec.mounts import StorageUse
 
@@ -63,7 +63,7 @@ def measure(
             text = f"{host.name}: {path} is not there, so nothing was measured"
             raise ObservationError("storage-missing", text, hint="deploy first: it mounts and makes the directories")
         raise unreadable(host, f"{path} could not be measured", output)
-    return state
+    return with_wanted_export(state, blueprint.mounts)
 
 
 def check_mounted(access: HostAccess, inspection: HostInspection, allowed: Collection[str]) -> None:
