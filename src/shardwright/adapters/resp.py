@@ -122,6 +122,8 @@ class RespTransport:
     def endpoint(self, seat: Seat) -> Endpoint:
         """See `ports.Transport`. Each host name is resolved only once."""
         named = self._places.endpoint(seat)
+        if named.by_name:
+            return named
         if named.host not in self._addresses:
             self._addresses[named.host] = resolve(named.host)
         return replace(named, host=self._addresses[named.host])

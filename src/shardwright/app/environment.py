@@ -53,7 +53,7 @@ class ProcessAddresses:
         """See `ports.Addresses.endpoint`."""
         server, distance = self.others.get(seat, (seat, 0))
         at = self.servers.endpoint(server)
-        return Endpoint(at.host, at.port + distance, 0) if distance else at
+        return Endpoint(at.host, at.port + distance, 0, by_name=at.by_name) if distance else at
 
 
 @dataclass(frozen=True)

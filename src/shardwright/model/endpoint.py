@@ -16,13 +16,15 @@ NodeId = NewType("NodeId", str)
 class Endpoint:
     """Address of one server: host (name or IP, IPv6 without brackets), client port and bus port (TCP, 1-65535).
 
-    `tls_port` is the client port for TLS if it differs from `port`, else 0.
+    `tls_port` is the client port for TLS if it differs from `port`, else 0. `by_name` is true if other servers
+    know it by the name in `host`, which this machine must not look up.
     """
 
     host: str
     port: int
     bus_port: int
     tls_port: int = 0
+    by_name: bool = False
 
     @property
     def peer_port(self) -> int:

@@ -102,6 +102,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         annotations=tuple(sorted(section.annotations.items())),
         pod=tuple((name, json.dumps(value, sort_keys=True)) for name, value in pod.items()),
         resources=json.dumps(section.resources, sort_keys=True),
+        sidecar_resources=json.dumps(section.sidecarResources, sort_keys=True),
         memory=_limit(section),
     )
 

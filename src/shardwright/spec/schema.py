@@ -173,6 +173,9 @@ class KubernetesSection(Section):
     )
     storage: VolumeSection = Field(default=VolumeSection(), description="the volume of each pod")
     resources: dict[str, dict[str, str | int | float]] = Field(default={}, description="requests and limits")
+    sidecarResources: dict[str, dict[str, str | int | float]] = Field(
+        default={}, description="those of other containers"
+    )
     adopt: dict[str, str] = Field(default={}, description="labels of the pods of a cluster to take over")
     labels: dict[str, str] = Field(default={}, description="labels of all objects")
     annotations: dict[str, str] = Field(default={}, description="annotations of the pods")
@@ -214,6 +217,7 @@ class SidecarSection(Section):
     listen: Annotated[str, AfterValidator(word(Listen))]
     port_offset: Annotated[int, _between(1, 64_511, "sidecar-port-out-of-range", "an offset")]
     program: PathText
+    image: Annotated[str, AfterValidator(names.image)] = Field(default="", description="its image, on Kubernetes")
 
     @model_validator(mode="before")
     @classmethod

@@ -1,6 +1,6 @@
 """Checks the spec of a deployment with Sentinels, and converts the section `sentinel`.
 
-Rejects fields that have no meaning with Sentinels, and features that this version does not support with them.
+Rejects fields that have no meaning with Sentinels.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from shardwright.spec.checks import all_local, ports_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import SentinelSpec, ServiceManager
-from shardwright.spec.schema import SentinelSection
+from shardwright.spec.schema import KubernetesSection, SentinelSection
 
 PORT_DISTANCE = 20_000
 """Distance from a server's port to the port of the Sentinel next to it: usually 6379 and 26379."""
@@ -32,6 +32,9 @@ def settle(draft: Draft) -> None:
             draft.sections["replicas"] = REPLICAS
         if not draft.given("service_manager") and all_local(draft):
             draft.sections["service_manager"] = ServiceManager.DIRECT
+        section, replicas = draft.get("sentinel", SentinelSection), draft.number("replicas")
+        if draft.on_kubernetes and section and "count" not in section.model_fields_set and replicas:
+            draft.sections["sentinel"] = section.model_copy(update={"count": max(3, replicas // 2 * 2 + 1)})
 
 
 def check(draft: Draft) -> None:
@@ -44,12 +47,12 @@ def check(draft: Draft) -> None:
     for name, reason in MEANINGLESS.items():
         if draft.given(name):
             draft.refuse("not-with-sentinels", (name,), name, "none with mode: sentinel", reason, key=True)
-    _place(draft)
     _settings(draft)
     section = draft.get("sentinel", SentinelSection)
     if section is not None:
         _numbers(draft, section)
         _ports(draft, section)
+        _pods(draft, section)
 
 
 def section_of(draft: Draft) -> SentinelSpec | None:
@@ -69,16 +72,6 @@ def section_of(draft: Draft) -> SentinelSpec | None:
 
 def _majority(section: SentinelSection) -> int:
     return section.count // 2 + 1
-
-
-def _not_yet(draft: Draft, path: tuple[str | int, ...], found: str, wanted: str, hint: str) -> None:
-    draft.refuse("not-yet", path, found, f"{wanted}; with Sentinels, this version cannot do more yet", hint, key=True)
-
-
-def _place(draft: Draft) -> None:
-    """Rejects Kubernetes."""
-    if draft.on_kubernetes:
-        _not_yet(draft, ("platform",), "kubernetes", "hosts", "mode: cluster runs in pods")
 
 
 def _settings(draft: Draft) -> None:
@@ -124,3 +117,21 @@ def _ports(draft: Draft, section: SentinelSection) -> None:
                 wanted = "a port up to 65535 that no server has"
                 hint = f"use ports up to {65_535 - PORT_DISTANCE}"
                 draft.refuse("sentinel-port", ("hosts", index), found, wanted, hint)
+
+
+def _pods(draft: Draft, section: SentinelSection) -> None:
+    """Checks that each pod gets a Sentinel, and that its name and port are known."""
+    kube, pods = draft.get("kubernetes", KubernetesSection), 1 + (draft.number("replicas") or 0)
+    if kube is None or not draft.on_kubernetes:
+        return
+    if section.count < pods:
+        found, hint = f"{pods} pods and {section.count} Sentinels", "write  replicas: 2  or 4, and no sentinel.count"
+        draft.refuse("sentinels-unlike-pods", ("replicas",), found, "an odd number of pods, each with a Sentinel", hint)
+    if not kube.namespace and not kube.nodes and not draft.given("tls"):  # these ask for it themselves
+        hint = "add  namespace: default;  Sentinels name the Services with their namespace"
+        draft.refuse("field-missing", ("kubernetes", "namespace"), "nothing", "the namespace of the pods", hint)
+    if kube.adopt:
+        wanted, hint = "none with mode: sentinel", "it moves the slots of a cluster"
+        draft.refuse("not-with-sentinels", ("kubernetes", "adopt"), "adopt", wanted, hint, key=True)
+    if (port := draft.number("port") or 0) + PORT_DISTANCE > 65_535:
+        draft.refuse("sentinel-port", ("port",), str(port), f"at most {65_535 - PORT_DISTANCE}")

@@ -11,7 +11,7 @@ from shardwright.spec.schema import HostSection, SentinelSection, SidecarSection
 from shardwright.spec.security import is_given
 from shardwright.spec.security_schema import SecuritySection, TlsSection
 from shardwright.spec.sentinel import PORT_DISTANCE
-from shardwright.spec.sidecars import Listen, Sidecar
+from shardwright.spec.sidecars import IMAGES, Listen, Sidecar
 
 _SENTINEL = "port of a Sentinel"
 
@@ -24,27 +24,43 @@ def check(draft: Draft) -> None:
         if not section.program.startswith("/"):
             draft.refuse("path-not-absolute", (name, "program"), section.program, "an absolute path on the hosts")
         _user(draft, name)
-    for _, host in draft.hosts:
+        _image(draft, name, section)
+    pod = [HostSection.model_construct(name="each pod", address="")] if given and draft.on_kubernetes else []
+    for host in pod or [host for _, host in draft.hosts]:
         if given and not _ports(draft, host, given):
             return
 
 
 def _fits(draft: Draft, name: str) -> bool:
-    """Checks that the mode and platform have this sidecar."""
+    """Checks that the mode has this sidecar."""
     if name == "haproxy" and not draft.with_sentinels:
         hint = "clients of a cluster connect to all servers, and find the right one by themselves"
         draft.refuse("mode-unlike", (name,), "mode: cluster", "mode: sentinel", hint, key=True)
         return False
-    if draft.on_kubernetes:
-        hint = "run it yourself, and give it a user of its own: shardwright explain users"
-        draft.refuse("not-yet", (name,), name, f"no {name} with platform: kubernetes", hint, key=True)
-        return False
     return True
+
+
+def _image(draft: Draft, name: str, section: SidecarSection) -> None:
+    """Checks that pods have an image for the sidecar, and hosts have none."""
+    if not draft.on_kubernetes:
+        if section.image:
+            hint = "on hosts, write its path as program"
+            draft.refuse("platform-unlike", (name, "image"), "platform: hosts", "platform: kubernetes", hint, key=True)
+        return
+    if not section.image:
+        hint = f'write  {name}: {{image: "{IMAGES[name][0]}"}}'
+        draft.refuse("field-missing", (name, "image"), "nothing", "an image with the program and a shell", hint)
+    if "listen" in section.model_fields_set:
+        hint = "it listens on the address of its pod"
+        draft.refuse("not-on-kubernetes", (name, "listen"), "listen", "none with platform: kubernetes", hint, key=True)
 
 
 def section_of(draft: Draft, name: str) -> Sidecar | None:
     """The section `name` as a value; None if the file has none."""
     section = draft.get(name, SidecarSection)
+    if section is not None and draft.on_kubernetes:
+        program = section.program if "program" in section.model_fields_set else IMAGES[name][1]
+        return Sidecar(Listen.HOST, section.port_offset, program, section.image)
     return Sidecar(Listen(section.listen), section.port_offset, section.program) if section is not None else None
 
 

@@ -84,6 +84,9 @@ def _check_pods(draft: Draft, section: TlsSection) -> None:
         if getattr(section, name):
             wanted = "none with platform: kubernetes"
             draft.refuse("not-on-kubernetes", ("tls", name), name, wanted, hint, key=True)
+    if draft.given("haproxy"):
+        hint = "take one of them out; clients that know Sentinels need no haproxy"
+        draft.refuse("not-yet", ("haproxy",), "haproxy and tls", "one of them on Kubernetes", hint, key=True)
     kubernetes = draft.get("kubernetes", KubernetesSection)
     if kubernetes is not None and kubernetes.adopt:
         hint = "take over the cluster without tls; then stop it, and deploy with tls"

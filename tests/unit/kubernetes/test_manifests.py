@@ -9,7 +9,7 @@ from typing import Any
 import kubernetes_validate
 import pytest
 import yaml
-from tests.kit.environments import CANARY
+from tests.kit.environments import CANARY, ROOT
 from tests.kit.pod_specs import OLD, SPEC, pods
 
 from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim
@@ -95,3 +95,30 @@ def test_every_selector_finds_the_pods_it_is_for() -> None:
     assert [[s.items() <= one.items() for one in labels] for s in sets] == [
         [n == m for m in range(3)] for n in range(3)
     ]
+
+
+SENTINELS = SPEC.replace("  resources:", "  namespace: redis\n  resources:") + (
+    "mode: sentinel\nexporter: {image: 'exporter:1'}\nhaproxy: {image: 'haproxy:1'}\n"
+    "users: {metrics: {role: exporter, password: {env: OLD_PASSWORD}}}\n"
+)
+
+
+def test_pods_with_sentinels_and_sidecars_are_valid_and_every_named_port_exists() -> None:
+    found = parsed(pods(SENTINELS))
+    for one in {one["kind"]: one for one in found.values()}.values():
+        kubernetes_validate.validate(one, "1.34", strict=True)
+    pod = found["StatefulSet cache-server"]["spec"]["template"]["spec"]
+    ports = {port["name"] for one in (*pod["initContainers"], *pod["containers"]) for port in one.get("ports", ())}
+    assert {port["targetPort"] for port in found["Service cache-server-0"]["spec"]["ports"]} == ports
+    assert {port["port"] for rule in found["NetworkPolicy cache"]["spec"]["ingress"] for port in rule["ports"]} == ports
+    monitor = yaml.safe_load((ROOT / "docs/prometheus/pod-monitor.yaml").read_text("utf-8"))["spec"]
+    assert {one["port"] for one in monitor["podMetricsEndpoints"]} == ports - {"client", "sentinel", "haproxy"}
+
+
+def test_passwords_of_sentinels_and_sidecars_change_only_secrets() -> None:
+    def changed(variable: str) -> list[str]:
+        pairs = zip(pods(SENTINELS), pods(SENTINELS.replace(variable, "ADMIN_PASSWORD")), strict=True)
+        return [str(before) for before, after in pairs if before != after]
+
+    assert changed("SHARDWRIGHT_PASSWORD") == ["Secret cache"]
+    assert changed("OLD_PASSWORD") == ["Secret cache", "Secret cache-sidecars"]

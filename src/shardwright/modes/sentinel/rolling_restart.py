@@ -36,19 +36,23 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
         require_upgrade_path(topology, seat, state.servers[seat])
     if todo and state.servers[primary].keys:
         require_sync_memory(primary, state.servers[primary].memory, state.memory.get(primary, 0))
+    first: tuple[Phase, ...] = ()
+    if primary.leaving:  # restarted proxies may know only the servers that stay
+        heir = next_primary(topology, state, primary)
+        first, primary = switchover_phases(topology, state, primary, heir), heir
     sentinels = [seat for seat in topology.sentinels if seat in state.outdated]
     replicas = [seat for seat in todo if seat != primary]
     replicas.sort(key=lambda seat: state.servers[seat].primary_link_up)  # first those that have lost their primary
     phases = [_restart(seat, state) for seat in (*sentinels, *replicas)]
     leading = primary
-    if primary in todo or primary.leaving:
+    if primary in todo:
         leading = next_primary(topology, state, primary)
         phases += switchover_phases(topology, state, primary, leading)
-        phases += [] if primary.leaving else [_restart(primary, state)]
+        phases += [_restart(primary, state)]
     asked = topology.asked_primary
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
-    return tuple(phases), tuple(_write_pauses(topology, state, todo))
+    return (*first, *phases), tuple(_write_pauses(topology, state, todo))
 
 
 def _restart(seat: Seat, state: State) -> Phase:

@@ -19,6 +19,7 @@ from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import ZONE_LABEL, pods_of
+from shardwright.platforms.kubernetes.pod_seats import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState, pod_state
 from shardwright.spec.model import ClusterSpec, Domain
 
@@ -63,8 +64,10 @@ class Places:
         if labels and not adopted and not pods:
             raise none_to_adopt(api, labels)
         self.findings = (*_doubts(spec, zones), *_moving(spec, adopted))
+        # A cluster finds its surplus pods by their shards.
+        surplus = {*pods} - {seat.name for seat in declared_seats(spec)} if spec.sentinel else set()
         self.seats = tuple(
-            Seat(pod.name, pod.node, (zones or {}).get(pod.node, ""), shard=pod.shard)
+            Seat(pod.name, pod.node, (zones or {}).get(pod.node, ""), leaving=pod.name in surplus, shard=pod.shard)
             for pod in sorted(pods.values(), key=lambda pod: pod.name)
             if pod.shard
         )
@@ -75,9 +78,11 @@ class Places:
         }
         addresses |= {pod.name: pod.address for pod in adopted if pod.address}
         self.addresses = addresses
-        if spec.sentinel:
+        if named := spec.sentinel is not None:
             addresses = {name: service_name(pods_of(spec), name) for name in addresses}
-        self.endpoints = {name: Endpoint(host, port, port + spec.bus_offset) for name, host in addresses.items()}
+        self.endpoints = {
+            name: Endpoint(host, port, port + spec.bus_offset, by_name=named) for name, host in addresses.items()
+        }
 
 
 def read_adopted(api: Api, labels: Iterable[tuple[str, str]]) -> list[Object]:

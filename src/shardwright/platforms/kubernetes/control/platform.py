@@ -25,7 +25,11 @@ from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
-from shardwright.platforms.kubernetes.control.stale_containers import stale_containers, stopped_sidecars
+from shardwright.platforms.kubernetes.control.stale_containers import (
+    delete_unused_scripts,
+    stale_containers,
+    stopped_sidecars,
+)
 from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.volumes import (
     check_class,
@@ -139,7 +143,7 @@ class KubernetesPlatform:
         Raises:
             ShardwrightError: the API server rejects a request.
         """
-        return tuple(seat for seat in self._look_running() if not seat.leaving)
+        return tuple(seat for seat in self._look_running() if not seat.redirects)
 
     def _look_running(self) -> tuple[Seat, ...]:
         pods = read_pods(self.api, self.spec.name)
@@ -185,6 +189,7 @@ class KubernetesPlatform:
         if any(finding.code == "spare-in-cluster" for finding in report.findings):
             return
         self._write(m for m in wanted if m.kind == "StatefulSet")
+        self._written += delete_unused_scripts(self.api, self.spec)
         names = {(m.kind, m.name) for m in wanted}
         for kind in ("StatefulSet", "Service"):
             for found in self.api.objects(kind, selector(self.spec.name)):

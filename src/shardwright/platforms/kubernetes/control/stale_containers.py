@@ -37,6 +37,16 @@ def stopped_sidecars(pods: Iterable[PodState]) -> Iterator[Finding]:
             yield Finding("sidecar-stopped", Severity.WARNING, pod.name, f"{pod.name}: {one}", hint)
 
 
+def delete_unused_scripts(api: Api, spec: ClusterSpec) -> Iterator[str]:
+    """Delete the Secret of sidecars once neither `cluster.yml` nor a pod has any. Gives the change as text."""
+    name, ours = sidecar_secret(spec.name), selector(spec.name)
+    if spec.exporter or spec.haproxy or not api.objects("Secret", ours, fieldSelector=f"metadata.name={name}"):
+        return
+    volumes = {volume["name"] for pod in api.objects("Pod", ours) for volume in pod["spec"]["volumes"]}
+    if "sidecars" not in volumes and api.delete("Secret", name):
+        yield f"delete Secret {name}"
+
+
 def _changes(api: Api, spec: ClusterSpec) -> Iterator[tuple[str, str]]:
     """When something last changed that a container reads only at its start, and what it is."""
     if spec.exporter or spec.haproxy:
