@@ -24,7 +24,7 @@ rules:
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
-  # Only `shardwright remove --data confirm_data=NAME` deletes volumes. get, patch: to enlarge them.
+  # Only `shardwright remove --data confirm_data=NAME` deletes volumes. get, patch: to enlarge and label them.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, get, patch, delete]
@@ -42,11 +42,11 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list, patch] # patch: only where cluster.yml has kubernetes.nodes
-  # list: to check that volumes are not deleted with their claims. get, create, patch: for kubernetes.storage.provisioner.
+  # list: to check that volumes are not deleted with their claims. get, create, patch: for storage.provisioner or local.
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]
     verbs: [list, get, create, patch]
-  # Only where cluster.yml has kubernetes.storage.nfs.
+  # Only where cluster.yml has kubernetes.storage.nfs or local.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, create, patch]

@@ -9,12 +9,12 @@ import json
 import os
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 import redis
-from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT
+from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesLab
 
 from shardwright.app.engine_image import build_image
@@ -68,7 +68,7 @@ class Pods:
         return subprocess.Popen(
             [*program, words[0], str(self.directory), *words[1:]],
             cwd=self.directory,
-            env={**os.environ, "SHARDWRIGHT_PASSWORD": CANARY},
+            env={**os.environ, "SHARDWRIGHT_PASSWORD": CANARY, "NEXT_PASSWORD": NEXT},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -95,7 +95,8 @@ class Pods:
         found = json.loads(self.kubectl("get", KINDS, "--output=json"))["items"]
         for one in found:
             one.pop("status", None)
-            del one["metadata"]["resourceVersion"]
+            if one["kind"] in ("Pod", "StatefulSet", "PodDisruptionBudget"):  # a new status is a new version
+                del one["metadata"]["resourceVersion"]
         return {f"{one['kind']} {one['metadata']['name']}": one for one in found}
 
     def uids(self) -> set[str]:
@@ -122,6 +123,13 @@ class Pods:
         except redis.RedisError:
             return False
         return bool(told) and all((t["cluster_state"], t["cluster_slots_ok"]) == ("ok", "16384") for t in told)
+
+
+def lost_writes(address: str, acknowledged: Mapping[str, str], password: str | None = CANARY) -> int:
+    """How many of these keys do not have their value."""
+    with redis.RedisCluster(host=address, password=password, decode_responses=True, socket_timeout=30) as client:
+        found = client.mget_nonatomic([*acknowledged])
+    return sum(value != wanted for value, wanted in zip(found, acknowledged.values(), strict=True))
 
 
 def import_engine(lab: KubernetesLab, directory: Path) -> str:

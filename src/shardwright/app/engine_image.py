@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from shardwright.platforms.hosts.bundle.archive import read_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.kubernetes.control.image_libraries import surroundings
 from shardwright.platforms.kubernetes.engine_image import EngineFiles, engine_image, image_name
+from shardwright.platforms.kubernetes.nodes import NodeImage
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +40,10 @@ def build_image(bundle: Path | None = None, busybox: Path | None = None) -> Buil
     return BuiltImage(name, made.digest, made.archive(name))
 
 
-def name_of_image(bundle: Path | None = None) -> str:
-    """Return the name that `build_image` would give the image. Builds nothing, so it needs no shell."""
-    return image_name(_engine(bundle))
+def node_image(bundle: Path | None = None) -> NodeImage:
+    """Return the image that `build_image` would build. Builds nothing yet, so it needs no shell."""
+    engine, built = _engine(bundle), cache(lambda: build_image(bundle))
+    return NodeImage(image_name(engine), engine.arch, lambda: built().archive, lambda: built().digest)
 
 
 def _engine(bundle: Path | None) -> EngineFiles:

@@ -6,19 +6,20 @@ It uses ssh. Pods select the label, so no pod starts on a node that was not chec
 from __future__ import annotations
 
 import time
+from contextlib import closing
 from dataclasses import replace
-from functools import cache
 from pathlib import Path
 
-from shardwright.app.engine_image import build_image, name_of_image
+from shardwright.app.engine_image import node_image
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.label_nodes import label_nodes, node_labels
+from shardwright.platforms.kubernetes.control.label_nodes import Labels, label_nodes, node_labels
+from shardwright.platforms.kubernetes.control.make_directories import make_directories, missing_directories
 from shardwright.platforms.kubernetes.control.prepare_nodes import prepare_nodes
-from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.manifests import HOST_LABEL, pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
-from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model import ClusterSpec, KubernetesSpec
 
 
 def with_engine_image(environment: Environment) -> tuple[Environment, NodeImage | None]:
@@ -28,34 +29,44 @@ def with_engine_image(environment: Environment) -> tuple[Environment, NodeImage 
     if kube.image:
         return environment, None
     bundle = Path(spec.engine.bundle) if spec.engine.bundle else None
-    name = name_of_image(bundle)
-    named = replace(spec, kubernetes=replace(kube, image=name, pull_policy="Never"))
-    return replace(environment, spec=named), NodeImage(name, cache(lambda: build_image(bundle).archive))
+    image = node_image(bundle)
+    named = replace(spec, kubernetes=replace(kube, image=image.name, pull_policy="Never"))
+    return replace(environment, spec=named), image
 
 
 def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api) -> tuple[str, ...]:
-    """Prepare the nodes of `spec` by ssh, and label them. Return the changes as text.
+    """Prepare the nodes and the directories of new volumes by ssh, and label the nodes. Return the changes as text.
 
     Raises:
         ShardwrightError: a node can't be prepared. Then no node is labelled.
     """
     kube = pods_of(spec)
     nodes, nfs = kube.nodes, kube.export is not None or (kube.made_class is not None and kube.made_class.on_nfs)
-    if not nodes:
+    directories = missing_directories(api, spec)
+    if not nodes and not directories:
         return ()
     from shardwright.adapters.ssh import SshTunnels  # paramiko is slow to import
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
-    labels = node_labels(api)
-    if unknown := [node.name for node in nodes if node.name not in labels]:
-        text = f"Kubernetes has no node {', '.join(unknown)}; it has {', '.join(labels)}"
-        raise PlanError(
-            "kubernetes-node-unknown", text, hint="write the names of  kubectl get nodes  in kubernetes.nodes"
-        )
-    tunnels = SshTunnels(replace(spec, hosts=nodes))
-    try:
-        prepared = prepare_nodes(nodes, image, HostShell(tunnels), time.time, nfs=nfs)
-    finally:
-        tunnels.close()
-    changes = [f"{one.node.name}: {text}" for one in prepared for text in one.changes]
+    with closing(SshTunnels(replace(spec, hosts=(*nodes, *directories)))) as tunnels:
+        shell = HostShell(tunnels)
+        if not nodes:
+            return make_directories(directories, shell)
+        labels = node_labels(api)
+        _require_known(kube, labels)
+        prepared = prepare_nodes(nodes, image, shell, time.time, nfs=nfs)
+        changes = [f"{one.node.name}: {text}" for one in prepared for text in one.changes]
+        changes += make_directories(directories, shell)
     return *changes, *label_nodes(api, labels, spec.name, {node.name for node in nodes})
+
+
+def _require_known(kube: KubernetesSpec, labels: Labels) -> None:
+    """Kubernetes must know the nodes by name. Local volumes find their node only by a label."""
+    names = [node.name for node in kube.nodes]
+    if unknown := [name for name in names if name not in labels]:
+        text = f"Kubernetes has no node {', '.join(unknown)}; it has {', '.join(labels)}"
+        hint = "write the names of  kubectl get nodes  in kubernetes.nodes"
+        raise PlanError("kubernetes-node-unknown", text, hint=hint)
+    if kube.local and (other := [name for name in names if labels[name].get(HOST_LABEL) != name]):
+        text = f"local volumes need the node's name in its label {HOST_LABEL}; it differs on {', '.join(other)}"
+        raise PlanError("kubernetes-node-unknown", text, hint="use a StorageClass instead of kubernetes.storage.local")

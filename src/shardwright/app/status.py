@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from shardwright.app.session import Session
 from shardwright.model.report import Report
 
@@ -9,4 +11,5 @@ from shardwright.model.report import Report
 def status(session: Session) -> Report:
     """Report what one look at the servers finds. A silent server is a finding, not an error."""
     with session.context() as context:
-        return session.told(session.mode.status(context))
+        report = session.mode.status(context)
+    return session.told(replace(report, findings=(*session.platform.findings(), *report.findings)))

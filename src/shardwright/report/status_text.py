@@ -7,7 +7,7 @@ from shardwright.model.wording import count, printable, size
 from shardwright.report.columns import columns
 from shardwright.report.text import counts_text, of_severity
 
-TITLES = ("shard", "slots", "server", "role", "lag", "keys", "memory", "version", "address")
+TITLES = ("shard", "slots", "server", "role", "lag", "keys", "memory", "version", "address", "node")
 SHOWN = 5
 """Maximum number of findings that are listed for each severity; the rest is counted."""
 
@@ -41,9 +41,10 @@ def _rows(shard: ShardRow, slotted: bool) -> list[tuple[str, ...]]:
 
 
 def _server(row: MemberRow) -> tuple[str, ...]:
+    node = "" if row.node.startswith(f"{row.host}:") else row.host  # the name of a pod does not say where it runs
     if row.role == "spare":
-        return row.node, "spare", "", f"{row.keys:,}", size(row.memory), row.version, row.address
+        return row.node, "spare", "", f"{row.keys:,}", size(row.memory), row.version, row.address, node
     if row.role == "silent":
-        return row.node, "silent", "", "", "", "", ""
+        return row.node, "silent", "", "", "", "", "", node
     lag = "" if row.role == "primary" else size(row.lag) if row.link_up else "no link"
-    return row.node, row.role, lag, f"{row.keys:,}", size(row.memory), row.version, row.address
+    return row.node, row.role, lag, f"{row.keys:,}", size(row.memory), row.version, row.address, node

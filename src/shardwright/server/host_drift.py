@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from shardwright.model.drift import Drift
+from shardwright.model.drift import Drift, Truth
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.server.config_lines import ConfigFile
@@ -19,8 +19,10 @@ class HostDrift:
         rows: differences that were found on hosts.
         files: configuration files, by server.
         starts: how servers were started.
+        unseen: what this platform does not compare.
     """
 
     rows: tuple[Drift, ...] = ()
     files: Mapping[Seat, ConfigFile] = field(default_factory=dict)
     starts: Mapping[Seat, StartState] = field(default_factory=dict)
+    unseen: tuple[Truth, ...] = ()

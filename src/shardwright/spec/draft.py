@@ -21,6 +21,7 @@ from shardwright.spec.scalars import is_secret, key_shown, printable, shown
 from shardwright.spec.schema import (
     EngineSection,
     ExporterSection,
+    ExportSection,
     HaproxySection,
     HostSection,
     KubernetesSection,
@@ -38,6 +39,8 @@ from shardwright.spec.storage_schema import BackupSection, MountSection, Storage
 from shardwright.spec.yaml_lines import Document, Path, path_text
 
 MAX_HOSTS = 2_000
+_OUTSIDE = ("expose", "external", "ingress", "loadbalancer", "nodeport", "servicetype")
+"""Helm charts have such fields for access from outside of Kubernetes."""
 _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     (): SpecSection,
     ("engine",): EngineSection,
@@ -64,6 +67,8 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("sentinel",): SentinelSection,
     ("kubernetes",): KubernetesSection,
     ("kubernetes", "storage"): VolumeSection,
+    ("kubernetes", "storage", "nfs"): ExportSection,
+    ("kubernetes", "storage", "nfs", "ssh"): SshSection,
     ("kubernetes", "ssh"): SshSection,
     ("kubernetes", "nodes", "*"): NodeSection,
     ("kubernetes", "nodes", "*", "ssh"): SshSection,
@@ -256,6 +261,8 @@ def _unknown(made: Draft, path: Path) -> None:
     model = _MODELS.get(_pattern(path[:-1]))
     known = list(model.model_fields) if model else []
     hint = nearest(key, known)
+    if model is KubernetesSection and key.lower().startswith(_OUTSIDE):
+        hint = "clients outside of Kubernetes can't connect: servers redirect them to addresses that exist only inside"
     if not hint:
         homes = [p for p, m in _MODELS.items() if key in m.model_fields and m is not model]
         hint = f"{found} belongs under {_home(homes[0])}" if homes else "remove it"

@@ -95,7 +95,8 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         port=draft.number("port") or 6379,
         storage_class=section.storage.storageClassName or _class_name(draft, section),
         made_class=class_of(section.storage),
-        export=export_of(section.storage),
+        export=export_of(draft, section.storage),
+        local=section.storage.local,
         storage_size=section.storage.size,
         adopt=tuple(sorted(section.adopt.items())),
         labels=tuple(sorted(section.labels.items())),
@@ -109,9 +110,8 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
 
 def _class_name(draft: Draft, section: KubernetesSection) -> str:
     """The name of a StorageClass that shardwright creates. Classes belong to no namespace, so the name contains it."""
-    return (
-        "-".join(filter(None, (section.namespace, str(draft.sections["name"])))) if section.storage.provisioner else ""
-    )
+    made = section.storage.provisioner or section.storage.local
+    return "-".join(filter(None, (section.namespace, str(draft.sections["name"])))) if made else ""
 
 
 def _node(draft: Draft, section: KubernetesSection, node: NodeSection) -> HostSpec:

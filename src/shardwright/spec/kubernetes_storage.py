@@ -1,4 +1,4 @@
-"""The volumes of pods: an existing StorageClass, one that shardwright creates, or directories on an NFS server.
+"""The volumes of pods: an existing StorageClass, one that shardwright creates, or directories on NFS or on nodes.
 
 The name of a directory on an NFS server must contain the volume's name. Otherwise a claim that is deleted and created
 again can get the old directory with its old data, because NFS servers and clients cache names.
@@ -7,8 +7,9 @@ again can get the old directory with its old data, because NFS servers and clien
 from __future__ import annotations
 
 from shardwright.spec.draft import Draft
-from shardwright.spec.model import NfsExport, StorageClass
+from shardwright.spec.model import HostSpec, NfsExport, StorageClass
 from shardwright.spec.schema import KubernetesSection, VolumeSection
+from shardwright.spec.security import ssh_login
 from shardwright.spec.storage import check_nfs_options
 
 NFS = "nfs.csi.k8s.io"
@@ -23,7 +24,9 @@ _NFS_OPTIONS = ("nfsvers=4.1", "hard", "timeo=600", "retrans=2", "noresvport", "
 def check(draft: Draft, section: KubernetesSection) -> None:
     """Adds every problem with the volumes to `draft`."""
     at, volume = ("kubernetes", "storage"), section.storage
-    if volume.nfs is not None:
+    if volume.local:
+        _check_local(draft, section)
+    elif volume.nfs is not None:
         _check_export(draft, section)
     elif not volume.provisioner:
         for name in ("parameters", "mountOptions"):
@@ -53,15 +56,31 @@ def _check_export(draft: Draft, section: KubernetesSection) -> None:
         draft.refuse("field-missing", ("kubernetes", "namespace"), "nothing", "the namespace of the pods", hint)
 
 
-def export_of(volume: VolumeSection) -> NfsExport | None:
+def _check_local(draft: Draft, section: KubernetesSection) -> None:
+    at = ("kubernetes", "storage")
+    for name in ("storageClassName", "provisioner", "parameters", "nfs", "mountOptions"):
+        if getattr(section.storage, name):
+            hint = "local uses directories on the disks of the nodes"
+            draft.refuse("volumes-twice", (*at, name), f"local and {name}", "one of them", hint, key=True)
+    if not section.nodes:
+        hint = "add  nodes: [{name: n1}, ...];  ssh creates the directories there"
+        draft.refuse("field-missing", ("kubernetes", "nodes"), "nothing", "the nodes with the disks", hint)
+
+
+def export_of(draft: Draft, volume: VolumeSection) -> NfsExport | None:
     """The NFS export that holds the volumes; None if a StorageClass makes them."""
-    if volume.nfs is None:
+    if (nfs := volume.nfs) is None:
         return None
-    return NfsExport(volume.nfs.server, volume.nfs.path, tuple(volume.mountOptions) or _NFS_OPTIONS)
+    at = nfs.connect or nfs.server
+    host = HostSpec(nfs.server, at, (), connect=at, ssh=ssh_login(draft, nfs.ssh)) if nfs.ssh is not None else None
+    options = tuple(volume.mountOptions) or _NFS_OPTIONS
+    return NfsExport(nfs.server, nfs.path, options, nfs.directory or nfs.path, host)
 
 
 def class_of(volume: VolumeSection) -> StorageClass | None:
     """The StorageClass to create; None if the volumes use an existing one."""
+    if volume.local:
+        return StorageClass("kubernetes.io/no-provisioner")
     if not volume.provisioner:
         return None
     nfs = volume.provisioner == NFS

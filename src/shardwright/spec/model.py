@@ -252,11 +252,16 @@ class StorageClass:
 
 @dataclass(frozen=True, slots=True)
 class NfsExport:
-    """A directory on an NFS server. It has one subdirectory for each pod, named after the pod."""
+    """A directory on an NFS server. It has one subdirectory for each pod, named after the pod.
+
+    Clients mount `path`; the server itself knows it as `directory`. `host` is the server, if ssh reaches it.
+    """
 
     server: str
     path: str
     mount_options: tuple[str, ...] = ()
+    directory: str = ""
+    host: HostSpec | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,6 +280,7 @@ class KubernetesSpec:
         storage_class: StorageClass of the volumes; empty for the default class.
         made_class: this class, if the deploy creates it.
         export: NFS export of the volumes, if the deploy creates each volume; there is no class then.
+        local: directory on each node for local volumes; empty for none.
         storage_size: size of each volume, as in Kubernetes: ``10Gi``.
         adopt: labels of the pods of a cluster that somebody else made, as (name, value). Its data moves to our pods.
         labels: labels of every object, as (name, value).
@@ -296,6 +302,7 @@ class KubernetesSpec:
     storage_class: str = ""
     made_class: StorageClass | None = None
     export: NfsExport | None = None
+    local: str = ""
     storage_size: str = "10Gi"
     adopt: tuple[tuple[str, str], ...] = ()
     labels: tuple[tuple[str, str], ...] = ()

@@ -136,6 +136,9 @@ class ExportSection(Section):
 
     server: Annotated[str, AfterValidator(names.connect_name)] = Field(description="name or address of the NFS server")
     path: Annotated[str, AfterValidator(names.exported_path)] = Field(description="a directory that it exports")
+    ssh: SshSection | None = Field(default=None, description="how to log in there, to create the directories")
+    connect: Annotated[str, AfterValidator(names.connect_name)] = Field(default="", description="its address for ssh")
+    directory: Annotated[str, AfterValidator(names.exported_path)] = Field(default="", description="path on its disk")
 
 
 class VolumeSection(Section):
@@ -146,6 +149,7 @@ class VolumeSection(Section):
         default="", description="name of a StorageClass"
     )
     nfs: ExportSection | None = Field(default=None, description="an export with a directory for each pod")
+    local: Annotated[str, AfterValidator(names.exported_path)] = Field(default="", description="a directory on nodes")
     provisioner: str = Field(default="", description="provisioner of a StorageClass that shardwright creates")
     parameters: dict[str, str] = Field(default={}, description="parameters of that provisioner")
     mountOptions: list[str] = Field(default=[], description="mount options of the volumes")

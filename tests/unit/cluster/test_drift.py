@@ -17,6 +17,7 @@ from shardwright.modes.cluster.drift import drift_report, find_differences
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.report.json_document import report_json
 from shardwright.server.config_lines import ConfigFile
+from shardwright.server.host_drift import HostDrift
 
 DECLARED = adopted_spec("c", discovered(SIX)).spec
 FIRST = SIX[0].seat
@@ -139,7 +140,7 @@ def test_the_report_is_healthy_only_without_drift_and_its_json_has_the_rows() ->
     state = state_of(with_first(cluster_node_timeout="1000"))
     topology = keep_observed_shards(topology_of(DECLARED), state)
     found = find_differences(topology, state)
-    report = drift_report(topology, state, found, with_hosts=False)
+    report = drift_report(topology, state, found, None)
     assert not report.healthy
     (row,) = report_json(report, sample_reports.run())["drift"]
     assert row == {
@@ -152,7 +153,7 @@ def test_the_report_is_healthy_only_without_drift_and_its_json_has_the_rows() ->
         "mend": "live",
         "hint": "shardwright apply inventories/NAME  sets it back",
     }
-    clean = drift_report(topology, state_of(SIX), (), with_hosts=True)
+    clean = drift_report(topology, state_of(SIX), (), HostDrift())
     assert clean.healthy
     assert report_json(clean, sample_reports.run())["drift"] == []
     assert "drift" not in report_json(sample_reports.healthy(), sample_reports.run())

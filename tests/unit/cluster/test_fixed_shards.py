@@ -9,9 +9,11 @@ from tests.kit.stepwise import Stepwise
 
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.seat import Seat
+from shardwright.modes.cluster.cluster_drift import cluster_differences
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.placement import place
 from shardwright.modes.cluster.plan import plan
+from shardwright.modes.cluster.platform_shards import require_apart
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, Product
 
 ZONES = "abc"
@@ -43,12 +45,25 @@ def test_the_platforms_shards_are_kept_and_primaries_are_spread_over_zones() -> 
 def test_members_of_a_fixed_shard_in_one_zone_are_refused_by_name() -> None:
     seats = [replace(seat, zone="a") if seat.shard == "cache-1" else seat for seat in pods()]
     with pytest.raises(PlanError) as raised:
-        place(spec(), seats)
+        require_apart(place(spec(), seats))
     assert raised.value.code == "seats-together"
     assert "cache-1-0 and cache-1-1" in raised.value.message
     assert "zone (a)" in raised.value.message
-    assert len(place(spec(spread=Domain.HOST), seats).shards) == 3, "hosts differ"
-    assert len(place(spec(spread=Domain.NONE), seats).shards) == 3
+    require_apart(place(spec(spread=Domain.HOST), seats))
+    require_apart(place(spec(spread=Domain.NONE), seats))
+
+
+def test_unknown_zones_are_not_taken_for_one_zone() -> None:
+    require_apart(place(spec(), [replace(seat, zone="") for seat in pods()]))
+    with pytest.raises(PlanError, match=r"in one host \(n1\)"):
+        require_apart(place(spec(), [replace(seat, zone="", host="n1") for seat in pods()]))
+
+
+def test_members_on_one_node_are_drift() -> None:
+    seats = [replace(seat, host="n1") if seat.shard == "cache-1" else seat for seat in pods()]
+    topology = replace(place(spec(spread=Domain.HOST), seats), settings=())
+    rows = cluster_differences(topology, Stepwise(topology.nodes).state(topology))
+    assert [row.subject for row in rows if row.code == "domain-shared"] == ["cache-1"]
 
 
 def test_what_is_too_many_is_spare() -> None:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from base64 import b64encode
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -27,7 +29,9 @@ from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.volumes import check_class, refuse_second_cluster
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods
+from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.nodes import NodeImage, look
+from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.spec.load import loads
 
 POD = {
@@ -50,7 +54,7 @@ def environment(text: str = SPEC) -> Environment:
 
 
 def writes(there: ApiServer) -> list[str]:
-    return [asked for asked in there.asked if not asked.startswith("GET") and "leases" not in asked]
+    return [asked for asked in there.asked if not asked.startswith("GET") and not re.search("leases|reviews", asked)]
 
 
 def test_a_cluster_that_serves_is_removed_only_with_consent(tmp_path: Path) -> None:
@@ -136,7 +140,7 @@ def test_the_image_is_looked_for_where_k3s_has_it_also_beside_docker(tmp_path: P
     for name, digest in (("ctr", "of-docker"), ("k3s", "of-k3s")):
         (tmp_path / name).write_text(f"#!/bin/sh\necho 'wanted type sha256:{digest}'\n")
         (tmp_path / name).chmod(0o755)
-    script = f"PATH={tmp_path}:$PATH\n{look(NodeImage('wanted', lambda: b''))}"
+    script = f"PATH={tmp_path}:$PATH\n{look(NodeImage('wanted', '', bytes, str))}"
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
     assert "image\tsha256:of-k3s\n" in done.stdout
 
@@ -193,13 +197,42 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
         with pytest.raises(ShardwrightError, match="cache has its data in namespace old") as refused:
             platform.seats(no_progress)
         assert ("allow=starts-second-cluster" in refused.value.hint, writes(there)) == (True, [])
-        refuse_second_cluster(api, "cache", ("starts-second-cluster",))
+        refuse_second_cluster(api, known.spec, ("starts-second-cluster",))
         there.starting = 1  # this user may only list claims in one namespace
-        refuse_second_cluster(api, "cache", ())
+        refuse_second_cluster(api, known.spec, ())
         assert there.asked[-1] == f"GET {claims}"
         there.put(f"{path}/data-cache-shard-1-0", {})
         with pytest.raises(ShardwrightError, match="no default StorageClass"):
             platform.seats(no_progress)
+
+
+def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> None:
+    text = SPEC.replace("resources:", "namespace: pods\n  storage: {nfs: {server: nas, path: /export}}\n  resources:")
+    volume = {"spec": {"nfs": {"server": "nas", "path": "/export/cache-shard-1-0"}}}
+    with api_server() as there:
+        there.put("/api/v1/persistentvolumeclaims/data-cache-shard-1-0", {"metadata": {"namespace": "old"}})
+        there.put("/api/v1/persistentvolumes/old-cache-shard-1-0", volume)
+        api, allowed = Api(there.login, "", VirtualClock()), ("starts-second-cluster",)
+        with pytest.raises(ShardwrightError, match="namespace old has its data in nas:/export"):
+            refuse_second_cluster(api, environment(text).spec, allowed)
+        refuse_second_cluster(api, environment(text.replace("/export", "/other")).spec, allowed)
+
+
+@pytest.mark.parametrize(
+    ("running", "wanted", "code"),
+    [
+        ("valkey/valkey:9.1.2", "valkey/valkey:8.1-alpine", "downgrades"),
+        ("redis:7.4", "valkey/valkey:9.1", "upgrade-path"),
+        ("redis:7.0", "valkey/valkey:9.1", ""),
+        ("valkey:8.1 valkey:9.1", "valkey:8.1", ""),
+        ("valkey:9.1", "valkey:9", ""),
+        ("valkey:9.1", "ours/valkey:1.0", ""),
+    ],
+)
+def test_an_image_that_could_not_read_the_data_is_refused(running: str, wanted: str, code: str) -> None:
+    pods = [PodState("pod", "1", "shard-1", "n1", True, False, "", image) for image in running.split()]
+    with pytest.raises(ShardwrightError, match=code) if code else nullcontext():
+        refuse_image_change(pods, wanted)
 
 
 def test_running_pods_keep_their_ca_also_if_cluster_yml_names_another_secret() -> None:

@@ -78,7 +78,10 @@ def test_the_schemas_of_kubernetes_accept_every_kind(version: str) -> None:
     texts = [SPEC.replace("  resources:", f"{MORE}  storage: {{{one}}}\n  resources:") for one in storage]
     found = {manifest.kind: manifest for text in texts for manifest in pods(text)}
     assert len(found) == 8
-    for manifest in (*found.values(), larger_claim("data-cache-shard-1-0", "20Gi")):
+    local = pods(
+        SPEC.replace("  resources:", f"{MORE}  storage: {{local: /srv}}\n  nodes: [{{name: n1}}]\n  resources:")
+    )
+    for manifest in (*found.values(), *local[:2], larger_claim("data-cache-shard-1-0", "20Gi")):
         kubernetes_validate.validate(yaml.safe_load(manifest.text), version, strict=True)
 
 

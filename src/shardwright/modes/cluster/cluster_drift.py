@@ -17,6 +17,7 @@ from shardwright.modes.cluster.plan.reshard import TOLERANCE
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import copies, endpoints, functions, membership, ownership
+from shardwright.modes.cluster.verify.survival import shared_domains
 from shardwright.modes.replication.running_servers import running
 from shardwright.modes.replication.server_drift import as_drift
 
@@ -33,6 +34,7 @@ _FIXES = {
     "slot-open": (Fix.LIVE, "no slot marked as moving"),
     "shard-without-primary": (Fix.PERSON, "a primary that owns its slots"),
     "replica-misplaced": (Fix.LIVE, "the shard's number of replicas"),
+    "domain-shared": (Fix.PERSON, "members that are apart, as spread says"),
     "endpoint-unknown": (Fix.LIVE, "an address that clients can connect to"),
     "functions-differ": (Fix.PERSON, "the same functions on every primary"),
 }
@@ -47,6 +49,7 @@ def cluster_differences(
         *ownership(topology, state),
         *copies(topology, state),
         *running(topology, state.views),
+        *shared_domains(topology),
         *endpoints(state),
         *functions(state),
         *extra_findings,

@@ -21,6 +21,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.server_drift import drift_findings, in_order, server_differences
 from shardwright.server.config_lines import ConfigFile
+from shardwright.server.host_drift import HostDrift
 
 
 def find_differences(
@@ -62,12 +63,12 @@ def find_differences(
     return in_order(found)
 
 
-def drift_report(topology: Topology, state: ClusterState, rows: tuple[Drift, ...], *, with_hosts: bool) -> Report:
+def drift_report(topology: Topology, state: ClusterState, rows: tuple[Drift, ...], hosts: HostDrift | None) -> Report:
     """Make a report: each difference is an error. Each kind without differences gets a finding that says so."""
     return Report(
         topology.name,
         topology.product,
-        drift_findings(topology, rows, with_hosts=with_hosts),
+        drift_findings(topology, rows, hosts),
         shard_rows(topology, state),
         rows,
         slots_elsewhere(topology, state),

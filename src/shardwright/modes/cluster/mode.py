@@ -31,6 +31,7 @@ from shardwright.modes.cluster.control.run import (
 )
 from shardwright.modes.cluster.placement import place
 from shardwright.modes.cluster.planned_placement import planned_placement
+from shardwright.modes.cluster.platform_shards import require_apart
 from shardwright.modes.cluster.processes import processes
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
@@ -90,6 +91,7 @@ class ClusterMode:
 
     def preview_plan(self, context: RunContext) -> PlanPreview:
         """See `Mode.preview_plan`."""
+        require_apart(self.topology)
         return preview_plan(self._reached(context), context)
 
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
@@ -105,6 +107,7 @@ class ClusterMode:
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None
     ) -> RunResult:
         """See `Mode.deploy`."""
+        require_apart(self.topology)
         return form_and_verify(
             self._reached(context),
             context,

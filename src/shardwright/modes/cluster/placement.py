@@ -47,17 +47,15 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
 
     Args:
         spec: the spec of the cluster. Its hosts are not used.
-        seats: the available seats. If the platform has fixed their shards, these are kept, and only `spec.spread` is
-            checked.
+        seats: the available seats. If the platform has fixed their shards, these are kept.
 
     Raises:
         SpecError: ``not-enough-instances``: a fixed shard lacks seats, or the spec did not pass `load`.
-        PlanError: ``seats-together``: members of a fixed shard share a domain that `spec.spread` keeps apart.
     """
     staying = [seat for seat in seats if not seat.leaving]
     size = 1 + spec.replicas
     if any(seat.shard for seat in staying):
-        fixed = fixed_members(staying, spec.shards, size, spec.spread)
+        fixed = fixed_members(staying, spec.shards, size)
         names, led = [*fixed], choose_primaries([*fixed.values()])
     else:
         if len(staying) < spec.nodes_wanted:

@@ -15,6 +15,7 @@ from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.restart_needs import reasons_by_host
 from shardwright.modes.replication.running_servers import Wanted
 from shardwright.server.config_lines import ConfigFile, line_differences
+from shardwright.server.host_drift import HostDrift
 from shardwright.server.running_settings import SECRETS, undeclared
 from shardwright.server.settings_diff import differing_settings, is_live
 
@@ -52,13 +53,13 @@ def in_order(found: Sequence[Drift]) -> tuple[Drift, ...]:
     return tuple(sorted(found, key=lambda d: (_ORDER.index(d.truth), d.subject, d.name)))
 
 
-def drift_findings(topology: Wanted, rows: Sequence[Drift], *, with_hosts: bool) -> tuple[Finding, ...]:
+def drift_findings(topology: Wanted, rows: Sequence[Drift], hosts: HostDrift | None) -> tuple[Finding, ...]:
     """An error for each difference, and a finding for each kind without differences."""
     findings = [
         Finding(d.code, Severity.ERROR, d.subject, f"{d.name}: {d.found}; wanted {d.wanted}; fix: {d.fix}", d.hint)
         for d in rows
     ]
-    if not with_hosts:
+    if hosts is None:
         findings.append(
             Finding(
                 "drift-hosts-not-compared",
@@ -68,7 +69,7 @@ def drift_findings(topology: Wanted, rows: Sequence[Drift], *, with_hosts: bool)
                 f"pyinfra -y {INVENTORY} deploy/drift.py",
             )
         )
-    looked = _ORDER if with_hosts else [Truth.CLUSTER, Truth.SERVER]
+    looked = [t for t in _ORDER if t not in hosts.unseen] if hosts else [Truth.CLUSTER, Truth.SERVER]
     clean = [truth for truth in looked if all(d.truth is not truth for d in rows)]
     findings += [
         Finding("no-drift", Severity.OK, truth.value, f"as declared, on {len(topology.nodes)} nodes") for truth in clean

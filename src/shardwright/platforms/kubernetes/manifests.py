@@ -23,6 +23,7 @@ from shardwright.platforms.kubernetes.containers import (
     sidecar_secret,
 )
 from shardwright.platforms.kubernetes.pod_seats import set_name, shards_of
+from shardwright.platforms.kubernetes.static_volumes import StaticVolume, static_volumes
 from shardwright.rendering import render
 from shardwright.server.appendonly import with_appendonly
 from shardwright.server.running_settings import SECRETS
@@ -108,10 +109,7 @@ def _manifests(
     if kube.made_class is not None:
         values = {**common, **asdict(kube.made_class), "storage_class": kube.storage_class}
         yield _made("StorageClass", kube.storage_class, "storage-class", values)
-    if kube.export is not None:
-        values = {**common, **asdict(kube.export), "namespace": kube.namespace, "storage_size": kube.storage_size}
-        for pod in (f"{set_name(spec.name, shard)}-{n}" for shard, count in members.items() for n in range(count)):
-            yield _made("PersistentVolume", f"{kube.namespace}-{pod}", "persistent-volume", {**values, "pod": pod})
+    yield from (_volume(kube, volume, common) for volume in static_volumes(spec, members))
     yield _made("Service", f"{spec.name}-nodes", "service-nodes", common)
     yield _made("Service", spec.name, "service-clients", common)
     for shard, count in members.items():
@@ -143,6 +141,16 @@ def tls_secret(spec: ClusterSpec) -> str:
 def _secret(name: str, common: Mapping[str, object], fields: Mapping[str, str]) -> Manifest:
     encoded = {field: b64encode(text.encode()).decode() for field, text in fields.items()}
     return _made("Secret", name, "secret", {**common, "name": name, "fields": encoded}, secret=True)
+
+
+def _volume(kube: KubernetesSpec, volume: StaticVolume, common: Mapping[str, object]) -> Manifest:
+    values = {**common, "namespace": kube.namespace, "storage_size": kube.storage_size, "pod": volume.pod}
+    if (export := kube.export) is not None:
+        values |= {"server": export.server, "path": export.path, "mount_options": export.mount_options}
+        return _made("PersistentVolume", volume.name, "persistent-volume", values)
+    assert volume.host is not None
+    values |= {"name": volume.name, "node": volume.host.name, "path": volume.directory}
+    return _made("PersistentVolume", volume.name, "local-volume", {**values, "storage_class": kube.storage_class})
 
 
 def larger_claim(name: str, size: str) -> Manifest:

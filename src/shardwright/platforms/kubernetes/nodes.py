@@ -13,16 +13,28 @@ from dataclasses import dataclass, field
 from importlib.resources import files
 from shlex import quote
 
+from shardwright.model.report import Finding, Severity
+from shardwright.spec.model import ClusterSpec
+
 SKEW = 5.0
 """Largest allowed clock difference in seconds. Soon after that, certificates and tokens are rejected."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeImage:
-    """The image that nodes must have: its name, and a function that builds the OCI archive for nodes without it."""
+    """The image that nodes must have. It is only built if a node lacks it, or if the nodes differ.
+
+    Attributes:
+        name: its name on the nodes.
+        arch: the processor that it runs on, as `uname -m` names it.
+        archive: builds the OCI archive.
+        digest: builds it, and gives its ``sha256:...``.
+    """
 
     name: str
+    arch: str
     archive: Callable[[], bytes] = field(repr=False)
+    digest: Callable[[], str] = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +43,7 @@ class NodeState:
 
     Attributes:
         hostname: its hostname. NFS servers identify clients by it.
+        arch: its processor, as `uname -m` names it.
         skew: how many seconds its clock is ahead of ours, at least; negative if it is behind.
         overcommit: the value of ``vm.overcommit_memory``.
         huge_pages: ``always``, ``madvise`` or ``never``; empty if the kernel does not support them.
@@ -41,6 +54,7 @@ class NodeState:
     """
 
     hostname: str
+    arch: str
     skew: float
     overcommit: str
     huge_pages: str
@@ -60,7 +74,7 @@ class Lack:
 
 def look(image: NodeImage | None) -> str:
     """The script that checks a node. It changes nothing."""
-    return f"{_library(image)}\nlook\n"
+    return f"{library(image)}\nlook\n"
 
 
 def prepare(image: NodeImage | None, lacks: Iterable[Lack]) -> str:
@@ -71,7 +85,7 @@ def prepare(image: NodeImage | None, lacks: Iterable[Lack]) -> str:
     if image is not None and "import_image" in functions:
         packed = base64.encodebytes(gzip.compress(image.archive(), 6, mtime=0)).decode()
         tail = f"#payload\n{packed}#end of payload"
-    return f"{_library(image)}\n{calls}\nlook\nexit 0\n{tail}"
+    return f"{library(image)}\n{calls}\nlook\nexit 0\n{tail}"
 
 
 def node_state(lines: Iterable[str], began: float, ended: float) -> NodeState:
@@ -86,6 +100,7 @@ def node_state(lines: Iterable[str], began: float, ended: float) -> NodeState:
     clock = float(rows["clock"])
     return NodeState(
         hostname=rows["hostname"],
+        arch=rows["arch"],
         skew=min(0.0, clock + 1 - began) + max(0.0, clock - ended),
         overcommit=rows["overcommit"],
         huge_pages=rows["huge_pages"],
@@ -96,22 +111,32 @@ def node_state(lines: Iterable[str], began: float, ended: float) -> NodeState:
     )
 
 
-def lacks(image: NodeImage | None, state: NodeState, *, nfs: bool) -> Iterator[Lack]:
+def lacks(image: NodeImage | None, state: NodeState, *, nfs: bool, digest: str) -> Iterator[Lack]:
     """What the node lacks, in the order in which to add it.
 
     Args:
         image: the image that the node must have; None if pods use an image from a registry.
         state: the result of the check.
         nfs: whether the volumes of its pods are on an NFS server.
+        digest: the digest that the image must have.
     """
     if state.overcommit != "1" or state.huge_pages == "always":
         yield Lack("set_kernel", "set vm.overcommit_memory to 1 and transparent huge pages to madvise")
     if nfs and not state.nfs:
         yield Lack("install_nfs", "install the NFS client")
-    if image is not None and not state.silent and not (state.image and state.pinned):
+    if image is not None and not state.silent and not (state.image == digest and state.pinned):
         yield Lack("import_image", f"import {image.name}")
 
 
-def _library(image: NodeImage | None) -> str:
+def unchecked_nodes(spec: ClusterSpec) -> Iterator[Finding]:
+    """A note about what a deploy can't check without ssh."""
+    if spec.kubernetes is not None and not spec.kubernetes.nodes:
+        text = "not checked on the nodes: vm.overcommit_memory, transparent huge pages, NFS client, hostnames, clocks"
+        hint = "if ssh reaches the nodes, list them in kubernetes.nodes"
+        yield Finding("nodes-not-checked", Severity.INFO, spec.name, text, hint)
+
+
+def library(image: NodeImage | None) -> str:
+    """The shell functions that scripts for nodes call."""
     text = (files(__package__) / "scripts/node.sh").read_text("utf-8")
     return f"image={quote(image.name if image else 'none')}\n{text}"

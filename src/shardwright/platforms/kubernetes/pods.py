@@ -132,6 +132,11 @@ def _why(server: Object, status: Object) -> tuple[str, str]:
     return ("FailedScheduling", unscheduled.get("message") or "") if unscheduled else ("", "")
 
 
+def remedy(reason: str, namespace: str, pod: str) -> str:
+    """What to do about a pod that does not run for this reason."""
+    return (HOPELESS | SLOW).get(reason, "kubectl describe pod {pod}").replace("{pod}", f"-n {namespace} {pod}")
+
+
 def last_warnings(events: Iterable[Object]) -> dict[str, tuple[str, str]]:
     """The last warning about each object, as reason and message.
 

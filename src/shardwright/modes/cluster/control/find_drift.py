@@ -56,4 +56,4 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None 
         starts=None if hosts is None else hosts.starts,
         hosts=() if hosts is None else hosts.rows,
     )
-    return RunResult(drift_report(fitted, state, rows, with_hosts=hosts is not None))
+    return RunResult(drift_report(fitted, state, rows, hosts))

@@ -26,7 +26,7 @@ def survival(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     leading = leading_nodes(topology, state)
     copies = electable_copies(topology, state)
     best = _best_leading(topology)
-    yield from _shared(topology)
+    yield from shared_domains(topology)
     for level, label, domains in labelled_levels(topology):
         lost = fatal_domains(copies, leading.values(), label, domains)
         possible = not fatal_domains([shard.members for shard in topology.shards], best, label, domains)
@@ -83,7 +83,8 @@ def _best_leading(topology: Topology) -> list[Seat]:
     return [*{**preferred, **dict(changed)}.values()]
 
 
-def _shared(topology: Topology) -> Iterator[Finding]:
+def shared_domains(topology: Topology) -> Iterator[Finding]:
+    """Report shards with several members in a domain that `spread` keeps apart."""
     label = dict(LEVELS).get(topology.spread)
     if label is None:
         return

@@ -63,9 +63,9 @@ class Places:
         adopted = sorted(map(pod_state, read_adopted(api, labels)), key=lambda pod: pod.name) if labels else []
         if labels and not adopted and not pods:
             raise none_to_adopt(api, labels)
-        self.findings = (*_doubts(spec, zones), *_moving(spec, adopted))
         # A cluster finds its surplus pods by their shards.
         surplus = {*pods} - {seat.name for seat in declared_seats(spec)} if spec.sentinel else set()
+        self.findings = (*_doubts(spec, zones, pods.values()), *_moving(spec, adopted))
         self.seats = tuple(
             Seat(pod.name, pod.node, (zones or {}).get(pod.node, ""), leaving=pod.name in surplus, shard=pod.shard)
             for pod in sorted(pods.values(), key=lambda pod: pod.name)
@@ -112,9 +112,14 @@ def _zones(api: Api) -> dict[str, str] | None:
     return {name: labels.get(ZONE_LABEL, "") for name, labels in nodes.items()} if nodes is not None else None
 
 
-def _doubts(spec: ClusterSpec, zones: Mapping[str, str] | None) -> tuple[Finding, ...]:
-    if zones is not None or spec.spread is not Domain.ZONE:
+def _doubts(spec: ClusterSpec, zones: Mapping[str, str] | None, pods: Iterable[PodState]) -> tuple[Finding, ...]:
+    if spec.spread is not Domain.ZONE:
         return ()
+    if zones is not None:
+        bare = sorted({pod.node for pod in pods if zones.get(pod.node) == ""})
+        text = f"cluster.yml says spread: zone, but these nodes have no zone: {', '.join(bare)}"
+        hint = f"kubectl label node NODE {ZONE_LABEL}=ZONE"
+        return (Finding("zones-unknown", Severity.ERROR, spec.name, text, hint),) if bare else ()
     text = "this user may not read nodes, so nothing proves that the members of a shard run in different zones"
     hint = "bind the ClusterRole to this user that this prints:  shardwright explain kubernetes-role"
     return (Finding("zones-unknown", Severity.WARNING, spec.name, text, hint),)

@@ -22,7 +22,7 @@ def fence(api: Api, pods: Mapping[str, PodState], allowed: Collection[str]) -> t
     Raises:
         PlanError: there are such pods, but `allowed` lacks ``fences-node``.
     """
-    silent = _silent_nodes(api) if pods else {}
+    silent = silent_nodes(api) if pods else {}
     held = [pod for pod in pods.values() if pod.node in silent]
     hazards = []
     for node in dict.fromkeys(pod.node for pod in held):
@@ -39,7 +39,7 @@ def fence(api: Api, pods: Mapping[str, PodState], allowed: Collection[str]) -> t
     return tuple(f"let go of {pod.name} on node {pod.node}, which does not answer" for pod in held)
 
 
-def _silent_nodes(api: Api) -> dict[str, str]:
+def silent_nodes(api: Api) -> dict[str, str]:
     """The nodes that don't answer, with the message of Kubernetes; empty if we lack the right to read nodes."""
     found = {}
     for node in if_allowed(lambda: read_nodes(api)) or ():

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.errors import ObservationError
 from shardwright.model.certificates import Certificates
+from shardwright.model.drift import Truth
 from shardwright.model.drill import DrillTarget
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast
@@ -23,8 +24,10 @@ from shardwright.platforms.kubernetes.control.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.look_pods import Places
 from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
+from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
+from shardwright.platforms.kubernetes.control.rights import require_rights
 from shardwright.platforms.kubernetes.control.stale_containers import (
     delete_unused_scripts,
     stale_containers,
@@ -34,12 +37,14 @@ from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.volumes import (
     check_class,
     growing_volumes,
+    label_unused,
     read_claims,
     refuse_other_mode,
     refuse_second_cluster,
     resized_claims,
 )
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods, selector
+from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.manifests import (
     Manifest,
     manifests,
@@ -47,6 +52,7 @@ from shardwright.platforms.kubernetes.manifests import (
     public_configuration,
     wanted_members,
 )
+from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_seats import declared_seats, set_name
 from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.appendonly import appendonly_of
@@ -170,14 +176,15 @@ class KubernetesPlatform:
         pods = read_pods(self.api, self.spec.name)
         if self.creates_pods:
             self._bring()
-            pods = self._wait.until_running([seat.name for seat in declared_seats(self.spec)])
+            pods = self._wait.until_running(self._pod_names)
         elif not pods:
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
         self.places.look(self.api, self.spec, pods)
         if not self.restarts:  # else the run restarts these pods, or says that they need it
             self.places.findings += tuple(stopped_sidecars(pods.values()))
-        return self.places.seats
+        absent = (seat for seat in declared_seats(self.spec) if seat not in self.places.seats)
+        return *self.places.seats, *(replace(seat, host="", zone="") for seat in absent)
 
     def settle(self, report: Report) -> None:
         """See `Platform.settle`. Deletes pods that no longer have any data, and their Services. Keeps their volumes."""
@@ -196,6 +203,7 @@ class KubernetesPlatform:
                 name = found["metadata"]["name"]
                 if (kind, name) not in names and self.api.delete(kind, name):
                     self._written.append(f"delete {kind} {name}")
+        self._written += label_unused(self.api, read_claims(self.api, self.spec), self._pod_names, add=True)
 
     def remove(self, *, with_data: bool) -> None:
         """Delete all objects of the cluster. Deletes its volumes only if `with_data` is set.
@@ -222,7 +230,16 @@ class KubernetesPlatform:
 
     def findings(self) -> Iterable[Finding]:
         """See `Platform.findings`."""
-        return (*self.places.findings, *self._volumes, *growing_volumes(read_claims(self.api, self.spec)))
+        growing = growing_volumes(read_claims(self.api, self.spec))
+        return (*self._failing(), *self.places.findings, *self._volumes, *growing, *unchecked_nodes(self.spec))
+
+    def _failing(self) -> Iterable[Finding]:
+        """The pods that do not run. A deploy has waited for all of them."""
+        return () if self.creates_pods else failing_pods(self.api, self._wait, self.spec.name, self._pod_names)
+
+    @property
+    def _pod_names(self) -> list[str]:
+        return [seat.name for seat in declared_seats(self.spec)]
 
     def changes(self) -> Iterable[tuple[str, str]]:
         """See `Platform.changes`."""
@@ -235,7 +252,8 @@ class KubernetesPlatform:
     def drift(self) -> HostDrift | None:
         """See `Platform.drift`. Compares the existing objects with `cluster.yml`."""
         changes = compare(self.api, self._wanted(), (CONSENT,))
-        return HostDrift(tuple(row for change in changes for row in rows_of(change)))
+        rows = [row for change in changes for row in rows_of(change)]
+        return HostDrift((*rows, *pod_drift(self.api, self.spec, self._failing())), unseen=(Truth.KERNEL,))
 
     def fault(self, target: DrillTarget, seconds: float) -> Fault:  # noqa: ARG002 - as the seam has it
         """See `Platform.fault`. Deletes the target's pods by force."""
@@ -250,13 +268,15 @@ class KubernetesPlatform:
 
     def _bring(self) -> None:
         """Update the nodes and the objects. Keeps surplus pods, because they may still have data."""
-        claims = read_claims(self.api, self.spec)
+        claims, pods = read_claims(self.api, self.spec), read_pods(self.api, self.spec.name)
         refuse_other_mode(self.spec, claims)
+        require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
+        refuse_image_change(pods.values(), pods_of(self.spec).image)
         if not claims:
-            refuse_second_cluster(self.api, self.spec.name, self.allowed)
+            refuse_second_cluster(self.api, self.spec, self.allowed)
         if any(f"data-{seat.name}" not in claims for seat in declared_seats(self.spec)):
             self._volumes = check_class(self.api, self.spec, self.allowed)
-        self._written += fence(self.api, read_pods(self.api, self.spec.name), self.allowed)
+        self._written += fence(self.api, pods, self.allowed)
         self._written += self.prepare()
         self._remember_lines()
         members = self._members()
@@ -265,6 +285,7 @@ class KubernetesPlatform:
             wanted = self._manifests(wanted_members(self.spec))
             compare(self.api, (m for m in wanted if m.kind == "StatefulSet"), self.allowed)
         made = self._manifests(members, self._appendonly)
+        self._written += label_unused(self.api, claims, self._pod_names, add=False)
         self._write((*resized_claims(self.spec, claims), *made))
         self._wait.until_observed()
 

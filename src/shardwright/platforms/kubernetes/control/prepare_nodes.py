@@ -5,9 +5,10 @@ Each node is checked first. So a second run changes nothing and does not send th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
 from shardwright.model.script_output import Output
@@ -17,6 +18,7 @@ from shardwright.spec.model import HostSpec
 
 LOOK_SECONDS, PREPARE_SECONDS = 60.0, 900.0
 AT_ONCE = 8
+A = TypeVar("A")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,39 +43,48 @@ def prepare_nodes(
 
     Raises:
         ShardwrightError: all problems on all nodes. Codes: ``node-not-ready``, ``node-no-containerd``, ``node-clock``,
-            ``node-hostname``, and those of failed changes.
+            ``node-hostname``, ``node-architecture``, and those of failed changes.
     """
 
-    def one(node: HostSpec) -> tuple[NodeState, PreparedNode] | ShardwrightError:
-        try:
-            return _prepare(node, image, shell, now, nfs)
-        except ShardwrightError as error:
-            return error
-
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        found = list(pool.map(one, nodes))
-    errors = [each for each in found if isinstance(each, ShardwrightError)]
-    ready = [each for each in found if not isinstance(each, ShardwrightError)]
-    errors += _same_names([(state, prepared.node) for state, prepared in ready])
-    if errors:
-        raise merged(errors, subject="nodes")
-    return tuple(prepared for _, prepared in ready)
-
-
-def _prepare(
-    node: HostSpec, image: NodeImage | None, shell: Shell, now: Callable[[], float], nfs: bool
-) -> tuple[NodeState, PreparedNode]:
-    began = now()
-    state = _state(node, shell.read(node, look(image), seconds=LOOK_SECONDS), began, now())
-    _judge(node, state, image)
-    missing = tuple(lacks(image, state, nfs=nfs))
-    if missing:
+    def looked(node: HostSpec) -> NodeState:
         began = now()
-        state = _state(node, shell.change(node, prepare(image, missing), seconds=PREPARE_SECONDS), began, now())
-    if left := tuple(lacks(image, state, nfs=nfs)):
-        text = f"{node.name}: after all changes it still needs: {'; '.join(lack.text for lack in left)}"
-        raise ApplyError("node-not-ready", text, hint="something else on the node changes it back: look for it there")
-    return state, PreparedNode(node, tuple(lack.text for lack in missing))
+        state = _state(node, shell.read(node, look(image), seconds=LOOK_SECONDS), began, now())
+        _judge(node, state, image)
+        return state
+
+    def prepared(node: HostSpec) -> PreparedNode:
+        state, began = states[node], now()
+        if missing := tuple(lacks(image, state, nfs=nfs, digest=digest)):
+            state = _state(node, shell.change(node, prepare(image, missing), seconds=PREPARE_SECONDS), began, now())
+        if left := tuple(lacks(image, state, nfs=nfs, digest=digest)):
+            text = f"{node.name}: after all changes it still needs: {'; '.join(lack.text for lack in left)}"
+            raise ApplyError("node-not-ready", text, hint="something else on the node changes it back: look for it")
+        return PreparedNode(node, tuple(lack.text for lack in missing))
+
+    states = dict(zip(nodes, on_each(nodes, looked), strict=True))
+    if errors := _same_names(states):
+        raise merged(errors, subject="nodes")
+    digest = _digest(image, states) if image is not None else ""
+    return tuple(on_each(nodes, prepared))
+
+
+def on_each(nodes: Sequence[HostSpec], work: Callable[[HostSpec], A]) -> list[A]:
+    """Call `work` for several nodes at a time.
+
+    Raises:
+        ShardwrightError: the errors of all nodes.
+    """
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        runs = [pool.submit(work, node) for node in nodes]
+    if errors := [error for run in runs if isinstance(error := run.exception(), ShardwrightError)]:
+        raise merged(errors, subject="nodes")
+    return [run.result() for run in runs]
+
+
+def _digest(image: NodeImage, states: Mapping[HostSpec, NodeState]) -> str:
+    """The digest that all nodes must have. If they agree, it is theirs: an image from another machine has another shell."""
+    first, *others = {state.image if state.pinned else "" for state in states.values()}
+    return first if first and not others else image.digest()
 
 
 def _state(node: HostSpec, output: Output, began: float, ended: float) -> NodeState:
@@ -82,11 +93,16 @@ def _state(node: HostSpec, output: Output, began: float, ended: float) -> NodeSt
             return node_state(output.lines, began, ended)
     except ValueError:
         pass
+    raise script_error(node, output)
+
+
+def script_error(node: HostSpec, output: Output) -> ApplyError:
+    """The error of a script that failed, with the code and the hint that it printed."""
     said = " ".join(output.errors)[-400:] or "it ended without a word"
     coded = said.partition("[")[2].partition("] ")
     code, words = (coded[0], coded[2]) if coded[2] else ("node-not-ready", said)
     seen, _, hint = words.partition("; hint: ")
-    raise ApplyError(code, f"{node.name}: {seen}", hint=hint or "run it again, or look at the node")
+    return ApplyError(code, f"{node.name}: {seen}", hint=hint or "run it again, or look at the node")
 
 
 def _judge(node: HostSpec, state: NodeState, image: NodeImage | None) -> None:
@@ -95,19 +111,23 @@ def _judge(node: HostSpec, state: NodeState, image: NodeImage | None) -> None:
         text = f"{node.name}: containerd does not answer: {state.silent}"
         hint = "is this a node of the cluster? With another container runtime, give it the image by hand"
         raise ObservationError("node-no-containerd", text, hint=hint)
+    if image is not None and state.arch != image.arch:
+        text = f"{node.name}: its processor is {state.arch}, and the bundled engine is for {image.arch}"
+        hint = "name an image for all architectures in kubernetes.image, or remove the node from kubernetes.nodes"
+        raise ObservationError("node-architecture", text, hint=hint)
     if abs(state.skew) > SKEW:
         text = f"{node.name}: its clock is {abs(state.skew):.0f} s {'ahead' if state.skew > 0 else 'behind'}"
         raise ObservationError("node-clock", text, hint="let chrony or systemd-timesyncd keep its time")
 
 
-def _same_names(found: Sequence[tuple[NodeState, HostSpec]]) -> list[ShardwrightError]:
+def _same_names(found: Mapping[HostSpec, NodeState]) -> list[ShardwrightError]:
     """Find nodes with the same hostname.
 
     NFS 4 servers identify clients by it, so two such nodes would lose each other's locks.
     """
     errors: list[ShardwrightError] = []
     first: dict[str, HostSpec] = {}
-    for state, node in found:
+    for node, state in found.items():
         other = first.setdefault(state.hostname, node)
         if other is not node:
             text = f"{other.name} and {node.name} both have the hostname {state.hostname}"

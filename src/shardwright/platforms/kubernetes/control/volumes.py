@@ -6,22 +6,26 @@ claim is changed separately. Then the StatefulSet is deleted without its pods an
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+import json
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
+from shardwright.platforms.kubernetes.control.api import Api, Object, Status, if_allowed
 from shardwright.platforms.kubernetes.control.watch_pods import selector
-from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim, pods_of
+from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim, pods_of, wanted_members
 from shardwright.platforms.kubernetes.pod_seats import set_name, shards_of
+from shardwright.platforms.kubernetes.static_volumes import static_volumes
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.quantity import bytes_of_quantity
 
 GONE_LIMIT = 60.0
 """Time limit in seconds for Kubernetes to delete a StatefulSet. It usually takes less than a second."""
+UNUSED = "shardwright/unused"
+"""The label of claims whose pods were removed from the cluster."""
 _DEFAULT = "storageclass.kubernetes.io/is-default-class"
 
 
@@ -30,14 +34,16 @@ def read_claims(api: Api, spec: ClusterSpec) -> dict[str, Object]:
     return {claim["metadata"]["name"]: claim for claim in api.objects("PersistentVolumeClaim", selector(spec.name))}
 
 
-def refuse_second_cluster(api: Api, cluster: str, allowed: Collection[str]) -> None:
+def refuse_second_cluster(api: Api, spec: ClusterSpec, allowed: Collection[str]) -> None:
     """Ask for consent if a cluster of this name has volumes in another namespace, because a deploy does not move them.
 
     Users who may not list the claims of all namespaces are not asked.
 
     Raises:
-        PlanError: there are such volumes, but `allowed` lacks ``starts-second-cluster``.
+        PlanError: there are such volumes, but `allowed` lacks ``starts-second-cluster``; or both clusters would write
+            to the same directories (``volume-directory-used``).
     """
+    cluster = spec.name
     found = if_allowed(lambda: api.read("/api/v1/persistentvolumeclaims", labelSelector=selector(cluster))) or {}
     if others := sorted({claim["metadata"]["namespace"] for claim in found.get("items") or ()} - {api.namespace}):
         text = (
@@ -47,6 +53,18 @@ def refuse_second_cluster(api: Api, cluster: str, allowed: Collection[str]) -> N
         hazard = Hazard("starts-second-cluster", cluster, text)
         if refusal := missing_consent((hazard,), allowed, f"the deploy to namespace {api.namespace}"):
             raise refusal
+        _refuse_same_export(api, spec, others)
+
+
+def _refuse_same_export(api: Api, spec: ClusterSpec, namespaces: Iterable[str]) -> None:
+    if (export := pods_of(spec).export) is None:
+        return
+    pod = next(static_volumes(spec, wanted_members(spec))).pod
+    for namespace in namespaces:
+        nfs = (api.get("PersistentVolume", f"{namespace}-{pod}") or {}).get("spec", {}).get("nfs", {})
+        if (nfs.get("server"), nfs.get("path")) == (export.server, f"{export.path.rstrip('/')}/{pod}"):
+            text = f"{spec.name} in namespace {namespace} has its data in {export.server}:{export.path}"
+            raise PlanError("volume-directory-used", text, hint="write another path in kubernetes.storage.nfs")
 
 
 def refuse_other_mode(spec: ClusterSpec, claims: Collection[str]) -> None:
@@ -67,6 +85,23 @@ def resized_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[
     for name, claim in claims.items():
         if bytes_of_quantity(_requested(claim)) != bytes_of_quantity(size):
             yield larger_claim(name, size)
+
+
+def label_unused(api: Api, claims: Mapping[str, Object], used: Collection[str], *, add: bool) -> Iterator[str]:
+    """Remove the label `UNUSED` from the claims of the pods in `used`; with `add`, set it on all others.
+
+    Yields the changes as text.
+    """
+    for name, claim in claims.items():
+        unused = name.removeprefix("data-") not in used
+        if unused == (UNUSED in (claim["metadata"].get("labels") or {})) or (unused and not add):
+            continue
+        body = json.dumps({"metadata": {"labels": {UNUSED: "true" if unused else None}}})
+        try:
+            api.send("PATCH", api.path("PersistentVolumeClaim", name), body, kind="merge-patch+json")
+        except Status as status:
+            raise api.error(status) from None
+        yield f"PersistentVolumeClaim {name}: {'set' if unused else 'remove'} the label {UNUSED}"
 
 
 def growing_volumes(claims: Mapping[str, Object]) -> Iterator[Finding]:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.pods import HOPELESS, SLOW, PodState, last_warnings, pod_state
+from shardwright.platforms.kubernetes.pods import HOPELESS, SLOW, PodState, last_warnings, pod_state, remedy
 from shardwright.ports import Clock
 
 LIMIT = 300.0
@@ -88,7 +88,7 @@ class PodWait:
                 raise _not_running(reasons, len(names), waited, self._api.namespace)
             first, (reason, words) = next(iter(reasons.items()))
             self._tell(f"{first}: {reason or 'starting'} {words[:120]}".strip(), len(names) - len(missing), len(names))
-            self._clock.sleep(min(0.1 + waited / 10, 2.0))
+            self._clock.sleep(min(max(0.1, waited / 40), 2.0))
 
     def until_observed(self) -> None:
         """Wait until Kubernetes has processed the newest templates. Only then is it known which pods are outdated.
@@ -104,6 +104,10 @@ class PodWait:
                 hint = "see whether kube-controller-manager runs; then deploy again: it continues from here"
                 raise ApplyError("template-not-observed", text, hint=hint)
             self._clock.sleep(0.1)
+
+    def why_not_running(self, names: Iterable[str], pods: Mapping[str, PodState]) -> dict[str, tuple[str, str]]:
+        """Reason and message for each of the named pods that does not run. Does not wait."""
+        return self._reasons([name for name in names if not _runs(pods.get(name), "")], pods, GRACE)
 
     def _reasons(
         self, missing: Iterable[str], pods: Mapping[str, PodState], waited: float
@@ -170,6 +174,6 @@ def _not_running(reasons: Mapping[str, tuple[str, str]], wanted: int, waited: fl
     text = "\n".join(lines)
     known = HOPELESS | SLOW
     pod, reason = next(((pod, why) for pod, (why, _) in reasons.items() if why in known), (next(iter(reasons)), ""))
-    hint = known.get(reason, "kubectl describe pod {pod}").replace("{pod}", f"-n {namespace} {pod}")
+    hint = remedy(reason, namespace, pod)
     message = f"{len(reasons)} of {wanted} pods do not run after {waited:.0f} s:\n{text}"
     return ApplyError("pods-not-running", message, hint=f"{hint}; then deploy again: it continues from here")

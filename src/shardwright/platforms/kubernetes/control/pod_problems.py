@@ -1,0 +1,48 @@
+"""What is wrong with the pods of a cluster, in the words of Kubernetes: for `status`, `verify` and `drift`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.lost_nodes import silent_nodes
+from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pods import remedy
+from shardwright.spec.model import ClusterSpec
+
+_DEPLOY = f"shardwright deploy {ENVIRONMENT}"
+
+
+def failing_pods(api: Api, wait: PodWait, cluster: str, names: Collection[str]) -> Iterator[Finding]:
+    """A finding for each of the named pods that does not run, or whose node does not answer."""
+    pods, silent = read_pods(api, cluster), silent_nodes(api)
+    reasons = wait.why_not_running(names, pods)
+    for name in names:
+        pod, (reason, words) = pods.get(name), reasons.get(name, ("", ""))
+        if pod is not None and pod.node in silent:
+            text = f"its node {pod.node} does not answer: {silent[pod.node]}"
+            hint = f"wait for the node; or turn it off, then:  {_DEPLOY} --data allow=fences-node"
+        elif pod is None and not reason:
+            text, hint = "it does not exist", f"{_DEPLOY}  creates it"
+        elif name in reasons:
+            text, hint = f"{reason or 'starting'}: {words or 'no details'}", remedy(reason, api.namespace, name)
+        else:
+            continue
+        yield Finding("pod-down", Severity.ERROR, name, f"pod {name}: {text}", hint)
+
+
+def pod_drift(api: Api, spec: ClusterSpec, failing: Iterable[Finding]) -> Iterator[Drift]:
+    """Pods that fail, and pods that a deploy would restart. Kubernetes itself leaves outdated pods alone."""
+    for one in failing:
+        yield Drift(one.code, Truth.SERVICE, one.subject, "pod", "running", one.message, Fix.PERSON, one.hint)
+    image, revisions = pods_of(spec).image, read_revisions(api, spec.name)
+    hint = f"{_DEPLOY}  restarts it, if that is safe"
+    for name, pod in read_pods(api, spec.name).items():
+        if pod.shard and pod.image != image:
+            yield Drift("drift-restart", Truth.ENGINE, name, "image", image, pod.image, Fix.RESTART, hint)
+        elif (newest := revisions.get(pod.shard, pod.revision)) != pod.revision:
+            yield Drift("drift-restart", Truth.SERVICE, name, "pod template", newest, pod.revision, Fix.RESTART, hint)

@@ -1,0 +1,42 @@
+"""`require_rights`: asks the API server for the rights that a deploy needs late, before it writes anything.
+
+The rights to read and write objects are not here: the dry run of `apply_manifests.compare` proves them.
+"""
+
+from __future__ import annotations
+
+import json
+
+from shardwright.errors import ObservationError
+from shardwright.platforms.kubernetes.control.api import Api, Status
+
+_REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+_LATE = ("list events", "patch persistentvolumeclaims", "delete pods", "delete services", "delete statefulsets.apps")
+_FORWARD = ("get pods/portforward", "create pods/portforward")
+
+
+def require_rights(api: Api, *, forwards: bool) -> None:
+    """Check the user's rights in the namespace. `forwards`: whether servers are reached through the API server.
+
+    Raises:
+        ObservationError: ``kubernetes-forbidden``, with all rights that are missing.
+    """
+    wanted = (*_LATE, *_FORWARD) if forwards else _LATE
+    if missing := ", ".join(filter(None, api.at_once(lambda right: right if _denied(api, right) else "", wanted))):
+        text = f"context {api.login.context}, namespace {api.namespace}: this user may not {missing}"
+        hint = "bind the Role to this user that this prints:  shardwright explain kubernetes-role"
+        raise ObservationError("kubernetes-forbidden", text, hint=hint)
+
+
+def _denied(api: Api, right: str) -> bool:
+    verb, what = right.split()
+    what, _, part = what.partition("/")
+    resource, _, group = what.partition(".")
+    asked = {"namespace": api.namespace, "verb": verb, "group": group, "resource": resource, "subresource": part}
+    try:
+        review = api.send(
+            "POST", _REVIEWS, json.dumps({"spec": {"resourceAttributes": asked}}), query={"dryRun": "All"}
+        )
+    except Status:  # a proxy may not pass on the question; then the request itself will tell
+        return False
+    return (review.get("status") or {}).get("allowed") is False

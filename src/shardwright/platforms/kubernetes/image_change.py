@@ -1,0 +1,31 @@
+"""Refuses an image that could not read the data of the running one, before any pod gets it. Pure.
+
+Only the names of the images are known then. Names without a product and a version are not judged: the first replica
+that restarts with such an image shows whether it works.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from shardwright.engines import Version, blocked
+from shardwright.errors import PlanError
+from shardwright.platforms.kubernetes.pods import PodState
+
+_NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
+
+
+def refuse_image_change(pods: Iterable[PodState], image: str) -> None:
+    """Check that `image` can replace those of the running pods. An upgrade that is not finished may be taken back.
+
+    Raises:
+        PlanError: ``downgrades`` or ``upgrade-path``.
+    """
+    new, running = _NAMED.search(image), {pod.image for pod in pods if pod.running}
+    if new is None or image in running:
+        return
+    for old in filter(None, map(_NAMED.search, sorted(running))):
+        if reason := blocked(old[1], Version.parse(old[2]), new[1], Version.parse(new[2])):
+            text = f"the pods run {old.string}, and cluster.yml asks for {image}: {reason.reason}"
+            raise PlanError(reason.code, text, hint=reason.way.replace("engine.version", "kubernetes.image"))

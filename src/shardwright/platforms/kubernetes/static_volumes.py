@@ -1,0 +1,45 @@
+"""The PersistentVolumes that shardwright creates itself: directories on an NFS server, or on the nodes' disks. Pure.
+
+A volume on NFS belongs to one pod from the start. Local volumes do not: each node offers as many as it may get pods, and
+the scheduler chooses. So it still weighs zones, taints and free memory, and a new node changes no existing volume.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from shardwright.platforms.kubernetes.pod_seats import set_name
+from shardwright.spec.model import ClusterSpec, Domain, HostSpec
+
+
+@dataclass(frozen=True, slots=True)
+class StaticVolume:
+    """One PersistentVolume.
+
+    Attributes:
+        name: its name in Kubernetes.
+        host: the machine with its directory; None if ssh does not reach it.
+        directory: the path on that machine.
+        pod: the pod that it is reserved for; empty for a local volume.
+    """
+
+    name: str
+    host: HostSpec | None
+    directory: str
+    pod: str = ""
+
+
+def static_volumes(spec: ClusterSpec, members: Mapping[str, int]) -> Iterator[StaticVolume]:
+    """The volumes for these numbers of pods by shard; none if a provisioner makes them."""
+    kube = spec.kubernetes
+    assert kube is not None
+    if (export := kube.export) is not None:
+        for pod in (f"{set_name(spec.name, shard)}-{n}" for shard, count in members.items() for n in range(count)):
+            yield StaticVolume(f"{kube.namespace}-{pod}", export.host, posixpath.join(export.directory, pod), pod)
+    elif kube.local:
+        most = spec.shards * (1 + spec.replicas if spec.spread is Domain.NONE else 1)
+        for name in (f"{kube.namespace}.{spec.name}.{n + 1}" for n in range(most)):
+            for node in kube.nodes:
+                yield StaticVolume(f"{name}.{node.name}", node, posixpath.join(kube.local, name))
