@@ -81,7 +81,7 @@ def options(place: Path) -> dict[str, dict[str, Any]]:
 def test_every_plugin_has_its_documentation(place: Path, options: dict[str, dict[str, Any]]) -> None:
     assert all(shown["spec"]["required"] for shown in options.values())
     assert all(option["description"] for shown in options.values() for option in shown.values())
-    for kind, name in (("inventory", "spec"), ("lookup", "blueprint")):
+    for kind, name in (("inventory", "spec"), ("lookup", "blueprint"), ("lookup", "exports")):
         assert json.loads(said(place, "ansible-doc", "-j", "-t", kind, f"shardwright.deploy.{name}"))
 
 

@@ -1,0 +1,7 @@
+---
+- name: Export the NFS directories of cluster.yml
+  hosts: all
+  gather_facts: false
+  become: true
+  roles:
+    - role: shardwright.deploy.nfs_server

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The exports of an NFS server as data; the work is `shardwright.frontends.ansible.export_data`."""
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+name: exports
+short_description: What an NFS server must export for a shardwright cluster
+version_added: 0.1.0
+author: The shardwright authors (@shardwright)
+description:
+  - Returns each directory that hosts mount from this server, with the addresses of these hosts. Reads no password.
+requirements:
+  - the Python package shardwright, where ansible-core is installed
+options:
+  _terms:
+    description: NFS servers, as cluster.yml names them.
+    required: true
+  spec:
+    description: Path of cluster.yml.
+    type: path
+    required: true
+  backup_clients:
+    description: IP addresses of other machines that may mount the exports for backups.
+    type: list
+    elements: str
+    default: []
+"""
+
+EXAMPLES = r"""
+- name: Show the exports
+  ansible.builtin.debug:
+    msg: "{{ lookup('shardwright.deploy.exports', '10.20.0.9', spec='cluster.yml').exports }}"
+"""
+
+RETURN = r"""
+_raw:
+  description: For each server, C(cluster) and C(exports). An export has C(path), C(clients), C(insecure) and C(number).
+  type: list
+  elements: dict
+"""
+
+from ansible.errors import AnsibleLookupError
+from ansible.plugins.lookup import LookupBase
+
+try:
+    from shardwright.errors import ShardwrightError
+    from shardwright.frontends.ansible.export_data import exports
+except ImportError as error:
+    MISSING = str(error)
+else:
+    MISSING = ""
+
+
+class LookupModule(LookupBase):
+    """`shardwright.frontends.ansible.export_data.exports`."""
+
+    def run(self, terms, variables=None, **kwargs):
+        """One dictionary a term."""
+        if MISSING:
+            raise AnsibleLookupError(f"[shardwright-missing] Ansible's own Python has no shardwright ({MISSING})")
+        self.set_options(var_options=variables, direct=kwargs)
+        try:
+            return [exports(self.get_option("spec"), name, self.get_option("backup_clients")) for name in terms]
+        except ShardwrightError as error:
+            raise AnsibleLookupError(str(error)) from None

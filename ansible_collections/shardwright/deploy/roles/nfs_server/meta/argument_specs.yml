@@ -1,0 +1,26 @@
+---
+argument_specs:
+  main:
+    short_description: Exports the NFS directories of cluster.yml to its hosts
+    description:
+      - Installs an NFS server on Debian, and exports each directory only to the hosts that mount it.
+      - Never deletes a directory, and never changes one that exists.
+    author: The shardwright authors
+    options:
+      nfs_server_spec:
+        description: Path of cluster.yml on the control machine.
+        type: path
+        required: true
+      nfs_server_name:
+        description: This machine, as C(server) names it in cluster.yml. The default is its address for ssh.
+        type: str
+      nfs_server_kind:
+        description: The NFS server to install.
+        type: str
+        choices: [ganesha]
+        default: ganesha
+      nfs_server_backup_clients:
+        description: IP addresses of other machines that may mount the exports for backups.
+        type: list
+        elements: str
+        default: []

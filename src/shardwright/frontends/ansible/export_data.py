@@ -1,0 +1,20 @@
+"""The exports of an NFS server as plain data, for the role `nfs_server`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import Any
+
+from shardwright.platforms.hosts.nfs_exports import exports_of
+from shardwright.spec.load import load_with_warnings
+
+
+def exports(path: str, server: str, backup_clients: Sequence[str]) -> dict[str, Any]:
+    """The name of the cluster in the `cluster.yml` at `path`, and the result of `exports_of`. Reads no password.
+
+    Raises:
+        ShardwrightError: the spec has mistakes, or mounts nothing from this server.
+    """
+    spec, _ = load_with_warnings(path, passwords=False)
+    return {"cluster": spec.name, "exports": [asdict(export) for export in exports_of(spec, server, backup_clients)]}
