@@ -31,7 +31,7 @@ def collect(package: Path) -> dict[str, set[str]]:
             positions[name].add(position)
     found: dict[str, set[str]] = defaultdict(set)
     for file, tree in trees.items():
-        given = set(_given(tree, positions))
+        given = {*_given(tree, positions), *_bound("CONSENT", tree, only_top=True)}
         if file.parent.name != "engines":
             given |= set(_led(tree))
         for code in given:
