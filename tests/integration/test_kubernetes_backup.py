@@ -1,0 +1,68 @@
+"""Backup and restore of pods, on a real Kubernetes."""
+
+from __future__ import annotations
+
+import random
+import secrets
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+from tests.kit.environments import CANARY, logs_in
+from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.pods import Pods, import_engine, pods_of
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+KEYS = {f"key-{n}": random.Random(n).randbytes(10_000) for n in range(300)}
+SMALL = ("name: cache", "name: saved\nreplicas: 0")
+
+
+@pytest.fixture(scope="module")
+def source(kubernetes: KubernetesCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pods]:
+    """A cluster with `KEYS`."""
+    if kubernetes.lab is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    directory = tmp_path_factory.mktemp("saved")
+    with pods_of(kubernetes.lab, directory, import_engine(kubernetes.lab, directory), space()) as made:
+        made.write(SMALL, ("settings: {", 'settings: {repl-diskless-sync-delay: "0", '))
+        expect(made, 0, "proved", "deploy")
+        with redis.RedisCluster(host=made.address(), password=CANARY) as client:
+            client.mset_nonatomic(KEYS)
+        yield made
+
+
+@pytest.fixture
+def target(source: Pods, tmp_path: Path) -> Iterator[Pods]:
+    """An empty namespace."""
+    with pods_of(source.lab, tmp_path, source.image, space()) as made:
+        made.write(SMALL)
+        yield made
+
+
+def space() -> str:
+    return f"saved-{secrets.token_hex(3)}"
+
+
+def expect(pods: Pods, code: int, text: str, *words: str) -> str:
+    found, said = pods.run(*words)
+    assert (found, text in said) == (code, True), said
+    return said
+
+
+def has_all_keys(pods: Pods) -> bool:
+    with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
+        return bool(client.mget_nonatomic([*KEYS]) == [*KEYS.values()])
+
+
+def test_new_pods_get_a_backup_and_no_client_sees_half_of_it(source: Pods, target: Pods) -> None:
+    expect(source, 0, "backed up 300 keys", "backup", "--to", str(target.directory / "sets"), "--bandwidth", "2mb")
+    expect(source, 4, "[restore-not-empty]", "restore", "--from", str(target.directory / "sets"))
+    with target.start("restore", "--from", "sets", "--bandwidth", "1mb") as process:
+        assert process.stdout is not None
+        assert any("keys of shard-2" in line for line in process.stdout)
+        process.kill()
+    expect(target, 4, "[restore-unfinished]", "deploy")
+    assert not logs_in(target.address(), 6379, CANARY)
+    expect(target, 0, "300 keys of saved-", "restore", "--from", "sets")
+    assert has_all_keys(target)
