@@ -42,7 +42,7 @@ def delete_unused_scripts(api: Api, spec: ClusterSpec) -> Iterator[str]:
     name, ours = sidecar_secret(spec.name), selector(spec.name)
     if spec.exporter or spec.haproxy or not api.objects("Secret", ours, fieldSelector=f"metadata.name={name}"):
         return
-    volumes = {volume["name"] for pod in api.objects("Pod", ours) for volume in pod["spec"]["volumes"]}
+    volumes = {volume["name"] for pod in api.objects("Pod", ours) for volume in pod["spec"].get("volumes", ())}
     if "sidecars" not in volumes and api.delete("Secret", name):
         yield f"delete Secret {name}"
 
