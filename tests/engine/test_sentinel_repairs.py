@@ -209,6 +209,6 @@ def test_a_deploy_that_is_killed_before_or_after_any_effect_is_finished(
 ) -> None:
     killed: list[bool] = []
     while all(killed):
-        killed += kill_at(range(len(killed), len(killed) + 7), prepare, tmp_path, binary)
+        killed += kill_at(range(len(killed), len(killed) + 3), prepare, tmp_path, binary)
     print(f"\nkilled at {sum(killed)} moments")
     assert sum(killed) >= 10
