@@ -96,6 +96,13 @@ def test_a_second_deploy_writes_nothing(pods: Pods) -> None:
     assert pods.written() == before
 
 
+def test_probes_leave_no_zombies(pods: Pods) -> None:
+    count = "sleep 2; grep -ls '^PPid:.1$' /proc/[0-9]*/status | wc -l\n"
+    probes = "sh /etc/shardwright/pod.sh ready </dev/null || exit\n" * 3
+    before, after = map(int, pods.shell("cache-shard-1-0", count + probes + count).split())
+    assert after <= before
+
+
 def test_rendered_manifests_are_accepted_by_the_api_server(pods: Pods) -> None:
     code, said = pods.run("render", "--out", str(pods.directory / "manifests"))
     assert code == 0, said
