@@ -13,8 +13,8 @@ from click.testing import CliRunner, Result
 from tests.kit.clusters import Lab, client, eventually, fail_over, lab, nodes_of, shape
 from tests.kit.releases import each_release
 
-from shardwright.adapters.announced_addresses import AnnouncedAddresses
 from shardwright.adapters.resp import RespTransport
+from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopted_spec import first_plan, with_seats
 from shardwright.app.environment import topology_of
 from shardwright.frontends.cli import main

@@ -13,9 +13,9 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.adapters.announced_addresses import AnnouncedAddresses
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopt_sentinels import first_sentinel_plan, sentinel_spec
 from shardwright.app.adopted_spec import AdoptedSpec, adopted_spec, first_plan
 from shardwright.errors import PlanError, Problem, SpecError

@@ -12,9 +12,9 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from shardwright.adapters.announced_addresses import AnnouncedAddresses
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopt import PasswordSource, loaded
 from shardwright.app.adopted_spec import AdoptedSpec, adopted_spec
 from shardwright.errors import Problem, SpecError

@@ -24,7 +24,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.mode import Mode
 from shardwright.platforms.hosts.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.seats import HostAddresses, seats_of
-from shardwright.platforms.kubernetes.pod_seats import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.ports import Addresses
 from shardwright.spec import load as spec_file
 from shardwright.spec import model as spec_model

@@ -16,7 +16,7 @@ from shardwright.platforms.kubernetes.control.kubeconfig import login
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.secrets import secret_fields
 from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.pod_seats import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.spec.model import ClusterSpec
 
 

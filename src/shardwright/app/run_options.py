@@ -137,7 +137,7 @@ def read_drill_kind(cluster: str, given: Mapping[str, object]) -> DrillKind:
         raise PlanError(
             "drill-unconfirmed",
             f"a drill breaks {cluster} on purpose: {found}",
-            hint=f"only in staging, because clients notice it: --data confirm_drill={cluster}",
+            hint=f"drills disrupt clients, so use staging; to confirm: --data confirm_drill={cluster}",
         )
     if kind not in [k.value for k in DrillKind]:
         kinds = ", ".join(DrillKind)

@@ -164,7 +164,7 @@ def _read_secret(draft: Draft, source: str, at: Path) -> str | None:
         if key in fields:
             return _line(draft, fields[key], at, f"Secret {name}")
         found = f"a Secret with the keys {', '.join(sorted(fields))}" if fields else "no such Secret, or an empty one"
-        hint = "in the cluster's namespace:  kubectl create secret generic NAME --from-file=KEY=FILE"
+        hint = "create it in the namespace of the cluster; to list the Secrets there:  kubectl -n NAMESPACE get secrets"
         draft.refuse("password-secret", at, found, "a Secret with that key", hint)
     elif not draft.problems:
         draft.refuse("password-secret", at, "a Secret", "env or file: this command does not read Secrets")

@@ -97,7 +97,7 @@ class TlsSection(Section):
     ca: PathText = Field(default="", description="path of your CA's certificate")
     cert: HostPath = Field(default="", description="path of a host's certificate, such as certs/{host}.crt")
     key: HostPath = Field(default="", description="path of its key, such as certs/{host}.key")
-    ca_key: PathText = Field(default="", description="where shardwright keeps the key of the CA that it makes")
+    ca_key: PathText = Field(default="", description="path of the key of the cluster's own CA")
     ca_password: PasswordSection = Field(default=_no_password(), description="the password that encrypts that key")
     certificate_users: bool = Field(default=False, description="whether a client's certificate logs it in")
     peer_name: Annotated[str, AfterValidator(names.host_name)] = Field(

@@ -6,7 +6,7 @@ Pass them to a `FakeCluster`, which then treats their servers like pods.
 from __future__ import annotations
 
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.pod_seats import set_name, shard_names
+from shardwright.platforms.kubernetes.pod_names import set_name, shard_names
 from shardwright.spec.model import ClusterSpec
 
 ZONES = "abc"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from shardwright.adapters.announced_addresses import AnnouncedAddresses
+from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.engines import Version, owner, table
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Reply, Silence

@@ -13,8 +13,8 @@ from tests.kit.kubernetes.api_server import api_server
 
 from shardwright.errors import ShardwrightError
 from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.http_proxy import proxy_of
 from shardwright.platforms.kubernetes.control.kubeconfig import login
-from shardwright.platforms.kubernetes.control.proxy import proxy_of
 
 CONFIG = """\
 current-context: shop

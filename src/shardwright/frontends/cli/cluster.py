@@ -32,7 +32,9 @@ PRIMARY_HELP = "With Sentinels: make this server the primary, by a planned failo
 @click.option("--rebalance-primaries", "even", is_flag=True, help=REBALANCE_HELP)
 @click.option("--primary", metavar="SERVER", default="", help=PRIMARY_HELP)
 @click.option(
-    "--out", type=click.Path(dir_okay=False, path_type=Path), help="Save the plan to this file, for apply --plan."
+    "--out",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Save the plan, for deploy --data plan=FILE or apply --plan.",
 )
 @exits_with_code
 def plan(environment: str, as_json: bool, full: bool, even: bool, primary: str, out: Path | None) -> None:

@@ -9,10 +9,10 @@ from __future__ import annotations
 from pyinfra import host
 
 from shardwright.frontends.pyinfra import form, operations
-from shardwright.frontends.pyinfra import prune as pruning
+from shardwright.frontends.pyinfra import prune_engines as pruning
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
 from shardwright.platforms.hosts.changes import Stage
-from shardwright.platforms.hosts.prune import Pruning
+from shardwright.platforms.hosts.prune_engines import Pruning
 from shardwright.platforms.hosts.removal import Removal
 
 

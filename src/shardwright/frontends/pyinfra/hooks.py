@@ -196,7 +196,9 @@ def _connect_error(host: HostSpec, error: Exception) -> ShardwrightError:
         )
     if "uthentication" in text and key and has_passphrase(key):
         text = f"{who}: {key} has a passphrase, and no ssh agent has the key ({text})"
-        return ObservationError("ssh-refused", text, hint=f"ssh-add {key}, then run again; for CI: a key without one")
+        return ObservationError(
+            "ssh-refused", text, hint=f"ssh-add {key}, then run again; in CI, use a key without a passphrase"
+        )
     if "uthentication" in text:
         return ObservationError(
             "ssh-refused",

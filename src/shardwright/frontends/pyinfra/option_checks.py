@@ -22,7 +22,7 @@ from shardwright.errors import PlanError
 from shardwright.frontends.pyinfra.run_state import Run
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
-from shardwright.platforms.hosts.prune import KEPT
+from shardwright.platforms.hosts.prune_engines import KEPT
 
 NAMES = frozenset(
     [

@@ -36,7 +36,7 @@ from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, Obse
 from shardwright.platforms.hosts.host_findings import HostSummary, host_notes
 from shardwright.platforms.hosts.paths import HostPaths
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.platforms.hosts.prune import KEPT
+from shardwright.platforms.hosts.prune_engines import KEPT
 from shardwright.platforms.platform import Platform
 from shardwright.ports import Fault, Lock
 from shardwright.report import terminal

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.model.process import SERVER, Home, Process
-from shardwright.platforms.kubernetes.pod_seats import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.spec.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
 

@@ -22,7 +22,7 @@ from shardwright.platforms.kubernetes.containers import (
     other_files,
     sidecar_secret,
 )
-from shardwright.platforms.kubernetes.pod_seats import set_name, shards_of
+from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
 from shardwright.platforms.kubernetes.static_volumes import StaticVolume, static_volumes
 from shardwright.rendering import render
 from shardwright.server.appendonly import with_appendonly

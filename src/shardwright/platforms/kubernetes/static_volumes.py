@@ -10,7 +10,7 @@ import posixpath
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from shardwright.platforms.kubernetes.pod_seats import set_name
+from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec
 
 

@@ -15,9 +15,9 @@ from shardwright.model.wording import count
 from shardwright.modes.cluster.control.apply import PhaseSender, Refusal
 from shardwright.modes.cluster.control.diagnose import bus_error, unmet_error
 from shardwright.modes.cluster.control.elections import Elections
+from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
 from shardwright.modes.cluster.control.refused_steps import already_done, may_retry, refused_error
 from shardwright.modes.cluster.control.restart import changed_role
-from shardwright.modes.cluster.control.restart_needs import RestartNeeds
 from shardwright.modes.cluster.control.wait import PhaseWait
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.restart_needs import restart_needs
+from shardwright.modes.cluster.control.read_restart_needs import restart_needs
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.setting_hazards import setting_hazards

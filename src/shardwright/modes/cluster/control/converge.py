@@ -17,8 +17,8 @@ from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.observe import read_state, refit
 from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
+from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.refused_steps import TRIES
-from shardwright.modes.cluster.control.restart_needs import RestartNeeds, outdated_by_view, restart_needs
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.fingerprint import basis
 from shardwright.modes.cluster.state import ClusterState

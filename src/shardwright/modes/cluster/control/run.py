@@ -19,7 +19,7 @@ from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import Outcome, converge
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
 from shardwright.modes.cluster.control.price_plan import price_plan
-from shardwright.modes.cluster.control.restart_needs import outdated_by_view, restart_needs
+from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.fingerprint import Basis, basis

@@ -332,7 +332,7 @@ def refused(seats: Sequence[Seat], security: Security, who: str = "") -> Observa
     return ObservationError(
         "password-refused",
         f"{who}{_listed(seats)} refused {fields}",
-        hint="give the password that the servers have; to change it, name it as security.previous beside the new one",
+        hint="use the servers' current password; to change it, keep it as security.previous beside the new one",
     )
 
 

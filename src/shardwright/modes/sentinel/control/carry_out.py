@@ -17,8 +17,8 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
+from shardwright.modes.replication.control.read_restart_needs import RestartNeeds
 from shardwright.modes.replication.control.restart import restart, restart_error
-from shardwright.modes.replication.control.restart_needs import RestartNeeds
 from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.replication.control.watch_first_server import SettingsTrial
 from shardwright.modes.run_context import RunContext

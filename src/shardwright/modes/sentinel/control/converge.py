@@ -19,7 +19,7 @@ from shardwright.modes.replication.restart_needs import refuse_upgrade_path
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import observe
-from shardwright.modes.sentinel.control.restart_needs import RestartNeeds, restart_needs
+from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds, restart_needs
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import State, busy, incomplete, loading, unlinked, unsettled
 from shardwright.modes.sentinel.topology import Topology

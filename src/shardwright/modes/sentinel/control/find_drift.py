@@ -13,7 +13,7 @@ from shardwright.modes.replication.server_drift import as_drift, drift_findings,
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.observe import observe
-from shardwright.modes.sentinel.control.restart_needs import RestartNeeds
+from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.verify import DEPLOY, verify
 from shardwright.server.host_drift import HostDrift

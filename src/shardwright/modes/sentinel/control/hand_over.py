@@ -10,7 +10,7 @@ from collections.abc import Collection
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.control.restart_needs import RestartNeeds
+from shardwright.modes.replication.control.read_restart_needs import RestartNeeds
 from shardwright.modes.replication.stranded_primary import stranded
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner

@@ -22,7 +22,7 @@ from shardwright.modes.sentinel.control import sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.converge import converge
 from shardwright.modes.sentinel.control.observe import observe
-from shardwright.modes.sentinel.control.restart_needs import outdated_by_view, restart_needs
+from shardwright.modes.sentinel.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.sentinel.control.single_writer import try_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.plan import plan, refuse_silent

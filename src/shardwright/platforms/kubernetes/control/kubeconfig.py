@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 from shardwright.errors import ObservationError
 from shardwright.model.secret import Secret
-from shardwright.platforms.kubernetes.control.proxy import proxy_of
+from shardwright.platforms.kubernetes.control.http_proxy import proxy_of
 from shardwright.spec.yaml_lines import read_yaml
 
 PLUGIN_SECONDS = 60.0

@@ -19,7 +19,7 @@ from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import ZONE_LABEL, pods_of
-from shardwright.platforms.kubernetes.pod_seats import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState, pod_state
 from shardwright.spec.model import ClusterSpec, Domain
 

@@ -53,7 +53,7 @@ from shardwright.platforms.kubernetes.manifests import (
     wanted_members,
 )
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
-from shardwright.platforms.kubernetes.pod_seats import declared_seats, set_name
+from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.appendonly import appendonly_of
 from shardwright.server.host_drift import HostDrift

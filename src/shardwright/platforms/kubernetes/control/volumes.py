@@ -16,7 +16,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.api import Api, Object, Status, if_allowed
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim, pods_of, wanted_members
-from shardwright.platforms.kubernetes.pod_seats import set_name, shards_of
+from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
 from shardwright.platforms.kubernetes.static_volumes import static_volumes
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
@@ -76,7 +76,11 @@ def refuse_other_mode(spec: ClusterSpec, claims: Collection[str]) -> None:
     ours = f"data-{set_name(spec.name, shards_of(spec)[0])}".rstrip("1")
     if others := sorted(name for name in claims if name.startswith("data-") and not name.startswith(ours)):
         text = f"cluster.yml has mode: {spec.mode}, and {', '.join(others)} have the data of the other mode"
-        raise PlanError("pods-of-other-mode", text, hint="put mode back; or give the new deployment another name")
+        raise PlanError(
+            "pods-of-other-mode",
+            text,
+            hint="restore the previous mode in cluster.yml; or give the new deployment another name",
+        )
 
 
 def resized_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[Manifest]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.modes.replication.control import restart_needs as shared
+from shardwright.modes.replication.control import read_restart_needs as shared
 from shardwright.modes.replication.restart_needs import (
     has_wanted_version,
     is_same_process,
