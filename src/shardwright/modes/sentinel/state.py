@@ -226,7 +226,7 @@ def busy(state: State) -> str:
     if waiting := loading(state):
         return waiting
     for seat, view in state.sentinels.items():
-        if view.tilt:
+        if view.tilt and view.watch is not None:  # a Sentinel leaves TILT only while it watches a primary
             return f"{seat} is in TILT mode: its clock has jumped"
     primaries = {view.at for view in state.servers.values() if view.primary is None}
     for seat, watch in state.watches.items():
