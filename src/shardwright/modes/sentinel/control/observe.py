@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
@@ -11,7 +11,7 @@ from shardwright.modes.sentinel.leaving import without_departed
 from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sentinel_questions, server_questions
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.ports import Transport
+from shardwright.ports import Answer, Command, Transport
 from shardwright.server.replies import Unreadable, printable
 
 ALWAYS = ("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", "dir")
@@ -34,7 +34,7 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
     views: dict[Seat, ServerView] = {}
     watching: dict[Seat, SentinelView] = {}
     silences: dict[Seat, Silence] = {}
-    for seat, answer in transport.ask({**servers, **sentinels}, timeout=TIMEOUT).items():
+    for seat, answer in _ask(transport, {**servers, **sentinels}).items():
         try:
             if isinstance(answer, Silence):
                 silences[seat] = answer
@@ -48,3 +48,12 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
         except (Unreadable, ObservationError) as error:
             silences[seat] = Silence(seat, "unreadable", printable(str(error)))
     return without_departed(topology, State(views, watching, silences))
+
+
+def _ask(transport: Transport, questions: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Answer]:
+    """Asks again where a connection was closed: a Sentinel that changes a server's role disconnects its clients."""
+    answers = transport.ask(questions, timeout=TIMEOUT)
+    closed = {
+        seat: questions[seat] for seat, one in answers.items() if isinstance(one, Silence) and one.reason == "closed"
+    }
+    return {**answers, **(transport.ask(closed, timeout=TIMEOUT) if closed else {})}
