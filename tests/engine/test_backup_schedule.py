@@ -59,6 +59,7 @@ def test_verify_and_metrics_follow_the_scheduled_jobs(tmp_path: Path, monkeypatc
                 later.setattr(time, "time", lambda days=days: began + days * DAY)
                 assert verified() == (int(bool(old)), known | old)
 
-        next(Path("sets").glob("*/shard-2.rdb")).write_bytes(b"REDIS0011")
+        snapshot = next(Path("sets").glob("*/shard-2.rdb"))
+        snapshot.write_bytes(snapshot.read_bytes()[::-1])  # with another size, the set would not count as complete
         assert run_unit("shardwright-backup-drill-cache") == (4, {**good, "drill_failed": 1})
         assert verified() == (1, known | {"backup-drill-failed", "backup-damaged"})
