@@ -118,6 +118,7 @@ def require_kept(told: Told, port: int, ca: Path | None) -> None:
     url = f"rediss://127.0.0.1:{port}?ssl_ca_certs={ca}" if ca else f"redis://127.0.0.1:{port}"
     with redis.RedisCluster.from_url(url, password=CANARY, decode_responses=True) as client:
         found = client.mget_nonatomic([*told.acknowledged])
+        client.disconnect_connection_pools()  # type: ignore[no-untyped-call]
     if told.misread or not found or found != [*told.acknowledged.values()]:
         raise BenchmarkError("acknowledged writes are missing, or there were none")
 
