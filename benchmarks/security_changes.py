@@ -55,7 +55,7 @@ def main() -> None:
     ]
     heads = ["deploy", "longest time without a write, s", "failed calls"]
     text = (
-        f"{options.rounds} rounds; load {begun} at the start. No acknowledged write was lost.\n\n{table(heads, rows)}"
+        f"Rounds: {options.rounds}; load {begun} at the start. No acknowledged write was lost.\n\n{table(heads, rows)}"
     )
     print(text)
     if options.keep:
@@ -118,7 +118,7 @@ def require_kept(told: Told, port: int, ca: Path | None) -> None:
     url = f"rediss://127.0.0.1:{port}?ssl_ca_certs={ca}" if ca else f"redis://127.0.0.1:{port}"
     with redis.RedisCluster.from_url(url, password=CANARY, decode_responses=True) as client:
         found = client.mget_nonatomic([*told.acknowledged])
-        client.disconnect_connection_pools()  # type: ignore[no-untyped-call]
+        client.disconnect_connection_pools()
     if told.misread or not found or found != [*told.acknowledged.values()]:
         raise BenchmarkError("acknowledged writes are missing, or there were none")
 

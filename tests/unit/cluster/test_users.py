@@ -81,3 +81,10 @@ def test_rules_of_a_user_may_be_worded_otherwise_on_each_node() -> None:
     told[seat] = read_accounts(replies(CLOSED, f"user a on #{HASH} ~a ~b +set", auth="secret"))  # type: ignore[assignment]
     found = users(topology(VERSION), state, told, Security(), unlike=())
     assert [(f.code, f.subject) for f in found] == [("users-differ", seat.name)]
+
+
+def test_a_removed_user_may_be_gone_from_the_servers_that_restarted() -> None:
+    state = merge_views(observation(VERSION, "formed"))
+    kept, gone = (read_accounts(replies(CLOSED, *more, auth="secret")) for more in (["user a off ~* +get"], []))
+    told = {seat: kept if n else gone for n, seat in enumerate(state.nodes)}
+    assert list(users(topology(VERSION), state, told, Security(), unlike=())) == []  # type: ignore[arg-type]

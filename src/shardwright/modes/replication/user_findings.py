@@ -80,10 +80,11 @@ def _differing(told: Told) -> Iterator[Finding]:
 def _compared(user: User | None) -> object:
     """The parts of a user that must be the same on every node.
 
-    The wording of rules does not count, nor do the rights of a disabled user.
+    The wording of rules does not count, nor do the rights of a disabled user. A disabled user without a password is
+    the same as none: servers forget it one by one, as they restart.
     """
     if user is None or not user.active:
-        return None if user is None else user.hashes
+        return frozenset() if user is None else user.hashes
     return user.open, user.hashes, grants(user.rules)
 
 
