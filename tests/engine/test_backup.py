@@ -369,10 +369,9 @@ def test_a_killed_restore_is_not_proved_and_the_next_one_continues(folder: Path,
     assert_refused(run("backup", str(other.directory), "--to", str(tmp_path)), "[restore-unfinished]")
     with other.clients() as clients:
         clients.set("of a client", 1)
-        assert_refused(restored(other, folder), "[restore-incomplete]")
-        clients.delete("of a client")
         done = restored(other, folder)
         assert (done.exit_code, clients.exists("shardwright:restoring")) == (0, 0), done.output
+        assert clients.exists("of a client")
 
 
 def test_a_value_that_differs_fails_the_proof(folder: Path, other: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -103,9 +103,10 @@ def recorded_drill(spec: ClusterSpec, place: Path) -> Iterator[Measured]:
     last = _read_drill(spec.name, place)
     try:
         yield measured
-    except ShardwrightError as error:
+    except BaseException as error:
+        why = f"{error.message} [{error.code}]" if isinstance(error, ShardwrightError) else f"it ended with {error!r}"
         with suppress(ApplyError):  # the drill's own error matters more
-            _write_drill(spec.name, place, replace(last, failure=f"{error.message} [{error.code}]"))
+            _write_drill(spec.name, place, replace(last, failure=why))
         raise
     assert measured.report is not None
     faults = [finding.message for finding in measured.report.findings if finding.severity is Severity.ERROR]

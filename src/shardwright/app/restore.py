@@ -97,7 +97,12 @@ def _require_empty(shards: Sequence[ShardState], transport: Transport) -> None:
 
 
 def _require_memory(
-    session: Session, snapshots: Sequence[ShardSnapshot], shards: Sequence[ShardState], transport: Transport
+    session: Session,
+    snapshots: Sequence[ShardSnapshot],
+    shards: Sequence[ShardState],
+    transport: Transport,
+    *,
+    adds: bool = False,
 ) -> None:
     infos = {seat: read_info(transport, seat) for seat in members(shards)}
     loads = {seat: ServerLoad.of(info) for seat, info in infos.items()}
@@ -106,7 +111,7 @@ def _require_memory(
         seat: Room(loads[seat].memory, number(info, "maxmemory"), seat.name if pods else seat.host, free.get(seat))
         for seat, info in infos.items()
     }
-    hazards = tuple(memory_hazards(snapshots, shards, rooms, available_memory()))
+    hazards = tuple(memory_hazards(snapshots, shards, rooms, available_memory(), adds=adds))
     if refusal := missing_consent(hazards, session.options.allow, "the restore"):
         raise refusal
 
@@ -152,12 +157,13 @@ def write_backup(
                 functions |= read_functions(reader, SEAT)
     for shard in plan.targets:
         ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
-    _save([step for step in plan.saves if step.node != keeper], plan, context)
-    require_none(missing_data(writers, functions, plan.backup.expiring, transport, exact=not replace))
+    _save([step for step in plan.saves if step.node != keeper], plan.backup, context)
+    alone = not replace and "serves-partial-data" not in context.allowed  # otherwise, there may be keys of clients
+    require_none(missing_data(writers, functions, plan.backup.expiring, transport, exact=alone))
     if changed := _primaries(session.mode.settled_shards(transport), transport).items() - before.items():
         raise failed(f"{min(changed)[0]} has restarted, taken over, or evicted keys during the restore")
     ask(transport, keeper, END_RESTORE)
-    _save([step for step in plan.saves if step.node == keeper], plan, context)  # only now, so without the note
+    _save([step for step in plan.saves if step.node == keeper], plan.backup, context)  # only now, so without the note
 
 
 def _primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, tuple[str, int]]:
@@ -181,12 +187,15 @@ def restore_shard(session: Session, source: SetReader, name: str, server: Path |
     snapshot = source.shard(name)
     with undisturbed(session) as context, local_engine(server) as program:
         shards = session.mode.settled_shards(context.transport)
-        _require_memory(session, [snapshot], shards, context.transport)
+        _require_memory(session, [snapshot], shards, context.transport, adds=True)
         with (
             _loaded(source, snapshot, program, shards, context) as reader,
             _writers(session, shards, replace=CONSENT in context.allowed) as writers,
         ):
             _write(snapshot, reader, writers, context)
+        if (kept := session.environment.spec.persistence).save and not kept.aof:
+            saves = tuple(SaveSnapshot(shard.primary) for shard in shards if shard.slots & snapshot.slots)
+            _save(saves, source.backup, context)
     return _step(snapshot)
 
 
@@ -240,8 +249,8 @@ def _write(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWrit
         raise failed(f"{snapshot.file} has {found:,} keys without a time to live, and its manifest says {wanted:,}")
 
 
-def _save(steps: Sequence[SaveSnapshot], plan: RestorePlan, context: RunContext) -> None:
+def _save(steps: Sequence[SaveSnapshot], backup: BackupSet, context: RunContext) -> None:
     """Save the data, so that a crash does not bring back a snapshot with half of it."""
-    phase = Phase("save", (), Until.WHOLE, SECONDS * len(steps) + plan.backup.size / SLOWEST)
+    phase = Phase("save", (), Until.WHOLE, SECONDS * len(steps) + backup.size / SLOWEST)
     for seat, why in save_snapshots([step.node for step in steps], phase, context).items():
         raise failed(f"{seat} has the data, but did not save it: {why}")

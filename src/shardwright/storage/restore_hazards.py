@@ -34,17 +34,28 @@ class Room:
 
 
 def memory_hazards(
-    snapshots: Sequence[ShardSnapshot], shards: Sequence[ShardState], rooms: Mapping[Seat, Room], here: int
+    snapshots: Sequence[ShardSnapshot],
+    shards: Sequence[ShardState],
+    rooms: Mapping[Seat, Room],
+    here: int,
+    *,
+    adds: bool,
 ) -> Iterator[Hazard]:
-    """Yield a hazard for each place that the data would not fit. `here`: the bytes available on this machine."""
+    """Yield a hazard for each place that the data would not fit.
+
+    `here`: the bytes available on this machine. `adds`: the data comes on top of what the servers hold.
+    """
     limits = {"a throw-away server on this machine": (max(snapshot.memory for snapshot in snapshots), here)}
     more = Counter[str]()
     for shard in shards:
         need = sum(one.memory * len(one.slots & shard.slots) // len(one.slots) for one in snapshots)
         if maxmemory := rooms[shard.primary].maxmemory:
-            limits[f"{shard.primary}, with its maxmemory,"] = need, maxmemory
+            limits[f"{shard.primary}, with its maxmemory,"] = (
+                need + (rooms[shard.primary].used if adds else 0),
+                maxmemory,
+            )
         for room in (rooms[seat] for seat in (shard.primary, *shard.replicas)):
-            more[room.place] += max(0, need - room.used)
+            more[room.place] += need if adds else max(0, need - room.used)
             if room.free is not None:
                 limits[room.place] = more[room.place], room.free
     for place, (need, has) in limits.items():

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from shardwright.frontends.cli import main
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
 from shardwright.model.slots import ALL_SLOTS
+from shardwright.storage.control.backup_directory import delete_old_sets
 from shardwright.storage.manifest import to_json
 
 EMPTY = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
@@ -35,3 +36,12 @@ def test_a_folder_with_a_manifest_of_another_program_stays(tmp_path: Path) -> No
     refused = CliRunner().invoke(main, ["backup", "delete", str(tmp_path)])
     assert (refused.exit_code, "[backup-not-deleted]" in refused.stderr) == (5, True), refused.output
     assert (tmp_path / "manifest.json").exists()
+
+
+def test_retention_keeps_a_backup_whose_manifest_it_cannot_read(tmp_path: Path) -> None:
+    interrupted, unreadable, newest = (tmp_path / f"cache-2026122{day}T021717Z-432d" for day in range(3))
+    for folder in (interrupted, unreadable, newest):
+        folder.mkdir()
+    (unreadable / "manifest.json").write_text('{"format": "of a later version"}')
+    delete_old_sets(newest, "cache", 1)
+    assert sorted(tmp_path.iterdir()) == [unreadable, newest]

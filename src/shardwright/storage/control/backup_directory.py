@@ -123,6 +123,8 @@ def delete_old_sets(newest: Path, cluster: str, keep: int) -> tuple[Path, ...]:
     others = [row for row in list_sets(newest.parent) if row[0] != newest]
     complete = [folder for folder, backup in others if backup is not None and backup.cluster == cluster]
     interrupted = [folder for folder, backup in others if backup is None and _RUN_ID.sub("", folder.name) == cluster]
+    with writing(newest.parent):  # a set with a manifest may be good, even if this run can't read it
+        interrupted = [folder for folder in interrupted if MANIFEST not in os.listdir(folder)]
     old = (*interrupted, *complete[: max(0, len(complete) + 1 - keep)])
     for folder in old:
         delete_set(folder)
