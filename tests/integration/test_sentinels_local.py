@@ -163,7 +163,10 @@ def test_after_a_failover_the_new_primary_stays_and_the_old_one_follows_it(deplo
     assert deployed.run().changed_nothing
 
 
-def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_time(deployed: Deployment) -> None:
+@pytest.mark.parametrize("reinstalled", [False, True])
+def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_time(
+    deployed: Deployment, reinstalled: bool
+) -> None:
     """Its disk is emptied, which is the worst that a crash can leave; started as the primary it would empty the others.
 
     The Sentinels need longer to notice than the deploy to get there.
@@ -180,6 +183,9 @@ def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_tim
     data = deployed.base / f"data/{deployed.name}/{old}"
     shutil.rmtree(data / "appendonlydir")
     (data / "dump.rdb").unlink(missing_ok=True)
+    if reinstalled:
+        shutil.rmtree(data)
+        (deployed.base / f"config/{deployed.name}/{old}.expected").unlink()
     again = deployed.run()
     assert is_proved(again), again
     assert deployed.primary() != old

@@ -6,11 +6,12 @@ import pytest
 from tests.unit.sentinel.deployments import SENTINELS, A, B, but, formed, server, silent, wanted, watch, watching
 
 from shardwright.model.report import Severity
-from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.state import Known, State
 from shardwright.modes.sentinel.verify import verify
 from shardwright.report.text import Verdict, counts_text, verdict_of
 
 S1 = SENTINELS[0]
+CUT_OFF = dict.fromkeys(watch().replicas, Known(lost=True))
 
 
 def test_a_healthy_one_says_what_was_checked() -> None:
@@ -33,6 +34,7 @@ def test_a_healthy_one_says_what_was_checked() -> None:
 @pytest.mark.parametrize(
     ("state", "code", "subject"),
     [
+        (but(formed(), sentinels={S1: watching(watch(replicas=CUT_OFF))}), "sentinel-cut-off", S1),
         (but(formed(), silences=silent(S1)), "node-silent", S1),
         (but(formed(), sentinels={S1: watching(None)}), "sentinel-idle", S1),
         (but(formed(), sentinels={S1: watching(watch(), tilt=True)}), "sentinel-tilt", S1),

@@ -28,12 +28,20 @@ def choose_primary(topology: Topology, state: State) -> Seat:
     _refuse_foreign(state)
     servers = {seat: state.servers[seat] for seat in topology.all_servers if seat in state.servers}
     primaries = [seat for seat, view in servers.items() if view.primary is None]
+    primaries.sort(key=lambda seat: not servers[seat].writable)  # one that serves clients comes first, even if empty
     followed = {view.primary for view in servers.values()}
     found = _named(state, primaries) or [seat for seat in primaries if servers[seat].at in followed]
     holding = [seat for seat, view in servers.items() if view.keys]
     asked = topology.asked_primary
     if asked is not None and asked in (found or holding):
         return asked
+    if asked is not None and found and any(one.subject == asked.name for one in discarded_writes(state, found[0])):
+        text = f"{asked} would have to copy {found[0]} before it takes over, and would lose its own writes"
+        raise PlanError(
+            "primary-unclear", text, hint=f"save the data of {asked}; then run again without naming a primary"
+        )
+    if any(view.keys for view in state.staying.values()):  # a server that was detached earlier has old data
+        primaries = [seat for seat in primaries if not seat.leaving or servers[seat].writable]
     newest = [seat for seat in (*primaries, *servers) if all(map(servers[seat].contains, servers.values()))]
     found = found or [seat for seat in primaries if seat in holding] or newest[:1]
     if len(found) != 1:

@@ -203,9 +203,16 @@ def incomplete(topology: Topology, state: State) -> str:
         if len(watch.sentinels) < others or len(watch.replicas) < replicas:
             known = f"now {len(watch.sentinels)} and {len(watch.replicas)}"
             return f"{seat} does not know all {others} other Sentinels and {replicas} replicas yet ({known})"
+        if lost := unreached(watch, state):
+            return f"{seat} does not reach {lost[0]}"
         if watch.no_quorum:  # a Sentinel needs a moment to notice that others are back
             return f"{seat}: {watch.no_quorum}"
     return unsettled(state)
+
+
+def unreached(watch: Watch, state: State) -> list[Seat]:
+    """The running replicas that a Sentinel takes for down. It would not promote them."""
+    return [seat for seat, view in state.staying.items() if watch.replicas.get(view.at, Known()).lost]
 
 
 def unlinked(state: State) -> str:

@@ -16,7 +16,7 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.replication.running_servers import failing_disks, running
 from shardwright.modes.sentinel.domain_losses import domain_losses
-from shardwright.modes.sentinel.state import ServerView, State
+from shardwright.modes.sentinel.state import ServerView, State, unreached
 from shardwright.modes.sentinel.topology import Topology
 
 _GRAVEST_FIRST = (Severity.ERROR, Severity.WARNING, Severity.INFO, Severity.OK)
@@ -103,6 +103,12 @@ def _known(topology: Topology, state: State) -> Iterator[Finding]:
         text = f"{seat} knows {len(watch.sentinels)} other Sentinels and {count(len(watch.replicas), 'replica')}"
         hint = f"{DEPLOY}  lets Sentinels forget those that are down; if others still run, stop them first"
         yield Finding("sentinel-counts", Severity.ERROR, str(seat), f"{text}, wanted {others} and {replicas}", hint)
+    for seat, watch in state.watches.items():
+        if lost := unreached(watch, state):
+            text = f"{seat} does not reach {', '.join(map(str, lost))}, so it can't fail over there"
+            yield Finding(
+                "sentinel-cut-off", Severity.ERROR, str(seat), text, "check the firewalls between their hosts"
+            )
     if state.watches and not wrong:
         text = f"each Sentinel knows {others} other Sentinels and {count(replicas, 'replica')}"
         yield Finding("sentinels-known", Severity.OK, topology.primary_name, text)
