@@ -28,7 +28,7 @@ pytestmark = pytest.mark.engine
 PASSWORD = 'a "quoted" pass\'word #1 $HOME %d ü'
 VARIABLE = "SHARDWRIGHT_TEST_ADOPT"
 KEPT = {"save": "3600 1"}
-READS = {"acl|list", "cluster|myid", "cluster|info", "cluster|nodes", "info", "config|get", "auth"}
+READS = {"acl|list", "cluster|myid", "cluster|info", "cluster|nodes", "info", "config|get", "auth", "pubsub|channels"}
 OTHERS = {"replconf", "ping", "psync", "config|resetstat", "client|setinfo", "cluster|countkeysinslot"}
 """What the servers say to each other, what the tests' own client says."""
 

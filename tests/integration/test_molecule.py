@@ -1,4 +1,4 @@
-"""Every role's molecule scenario: a fresh host of the lab, the role, the role again, and what the host says of it."""
+"""The molecule scenarios: a fresh host of the lab, the role, the role again, and what the host says of it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ from tests.kit.environments import ROOT
 from tests.kit.lab import Lab
 
 COLLECTION = ROOT / "ansible_collections" / "shardwright" / "deploy"
-ROLES = sorted(p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir())
+ELSEWHERE = {"backup", "restore", "nfs_server"}
+"""Roles without a scenario: see test_rebuild_local.py and test_nfs_server_role.py."""
+ROLES = sorted({p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir()} - ELSEWHERE)
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 

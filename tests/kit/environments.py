@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 import threading
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -142,12 +143,14 @@ def watched_arguments(needle: str) -> Iterator[list[str]]:
     wanted = needle.encode()
 
     def watch() -> None:
+        looks = Counter[str]()
         while not over.wait(0.01):
-            for entry in os.scandir("/proc"):
-                if not entry.name.isdigit() or entry.name == str(os.getpid()):
+            looks = Counter({pid: looks[pid] + 1 for pid in os.listdir("/proc") if pid.isdigit()})
+            for pid, age in looks.items():
+                if pid == str(os.getpid()) or (age > 20 and age % 20):  # old processes rarely change their arguments
                     continue
                 try:
-                    line = Path(entry.path, "cmdline").read_bytes()
+                    line = Path("/proc", pid, "cmdline").read_bytes()
                 except OSError:
                     continue
                 if wanted in line:
