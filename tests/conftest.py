@@ -19,7 +19,7 @@ SPREAD = ("tests/contract/", "tests/engine/", "tests/integration/test_hosts_lab.
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Lets a run have the tests that take too long for every run."""
-    parser.addoption("--long", action="store_true", help="also run the tests marked `long`: about an hour")
+    parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

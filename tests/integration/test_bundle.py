@@ -310,6 +310,7 @@ def check_whole_or_old(site: Site, old: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["small", "debian"])
+@pytest.mark.long
 def test_killed_at_any_moment_the_link_is_old_or_new_and_the_next_run_ends_it(
     kind: str, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
@@ -462,6 +463,7 @@ def test_a_long_prefix_that_fits_works(debian: Path, tmp_path: Path) -> None:
     assert f"v={site.facts.version} " in said(site.server(), "--version")
 
 
+@pytest.mark.long
 def test_the_same_packages_give_the_same_bundle(debian: Path, tmp_path: Path) -> None:
     expired = any(s.expired for s in verify_bundle(debian).signatures)
     again = build_bundle(tmp_path / "again.tar.gz", BuildRequest(allow_expired=expired))

@@ -78,6 +78,7 @@ def test_a_lost_host_is_failed_over_and_comes_back(cluster: Deployed) -> None:
     assert [left(host) for host in cluster.hosts] == [""] * 6
 
 
+@pytest.mark.long
 def test_a_drill_that_was_killed_is_told_and_can_be_ended_by_hand(cluster: Deployed) -> None:
     one = cluster.hosts[0]
     words = ("--data", "confirm_drill=trial", "--data", "drill=host", "--data", "drill_target=h1")
@@ -103,6 +104,7 @@ def test_a_drill_that_was_killed_is_told_and_can_be_ended_by_hand(cluster: Deplo
     assert cluster.run().proved
 
 
+@pytest.mark.long
 def test_a_zone_is_cut_off_by_whatever_its_hosts_have(cluster: Deployed) -> None:
     one, mate, other = cluster.hosts[0], cluster.hosts[3], cluster.hosts[1]
     pids = [h.exec("systemctl show -p MainPID --value shardwright-trial@6379").stdout for h in cluster.hosts]

@@ -340,6 +340,7 @@ class TestPackages:
         explained(redis.run(), 5, "engine-not-offered", "apt offers redis-server 5:7.0.15", "8.0", "apt-cache policy")
         assert all("no packages" in h.exec(["dpkg", "-l", "redis-server"], check=False).stderr for h in redis.hosts)
 
+    @pytest.mark.long
     def test_the_newest_fitting_version_is_taken_and_what_apt_keeps_back_is_told_first(self, redis: Deployed) -> None:
         """A repository of the host's own has a newer series, or a version that upgrades another package; one is dead."""
         one, two, three = redis.hosts
@@ -368,6 +369,7 @@ class TestPackages:
         for host in redis.hosts:
             assert host.exec(["dpkg-query", "-W", "-f", "${Version}", "redis-server"]).stdout == offered
 
+    @pytest.mark.long
     def test_a_suite_that_no_source_has(self, redis: Deployed) -> None:
         redis.write(redis.spec("{product: redis, suite: bookworm-nowhere}"))
         explained(redis.run(), 5, "suite-missing", "bookworm-nowhere", "/etc/apt/sources.list")
@@ -530,6 +532,7 @@ def test_storage_is_mounted_before_anything_lies_in_it(three: Deployed) -> None:
     explained(again, 5, "data-dir-unmarked", "h3 (", "/var/lib/shardwright/trial/6379", "mount the file system")
 
 
+@pytest.mark.long
 def test_packets_that_are_lost_end_in_a_proof_or_in_names(lab: Lab, tmp_path: Path) -> None:
     """Two nodes a host, so that primaries have replicas elsewhere."""
     made = Deployed(tmp_path, lab.fresh(3), "bundled")
@@ -619,6 +622,7 @@ def test_runs_over_ssh_exclude_one_another_whatever_their_limits(lab: Lab, three
     lab.faults.heal()
 
 
+@pytest.mark.long
 def test_archives_that_fail_and_the_wrong_engine_are_named_for_each_host(lab: Lab, tmp_path: Path) -> None:
     """One host has Valkey where Redis should be, one reaches no mirror, one gets a package that is not what was signed."""
     made = Deployed(tmp_path, lab.fresh(3), "redis")

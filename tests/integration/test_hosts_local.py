@@ -163,6 +163,7 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
     assert f"nothing of the cluster {local.name} is on this host" in again.err, again
 
 
+@pytest.mark.long
 def test_a_cluster_is_moved_to_other_paths_as_the_refusal_says(local: Local) -> None:
     assert local.run().proved
     assert sum(sets(client("127.0.0.1", port), "kept", "yes") for port in local.ports) == 1
@@ -361,6 +362,7 @@ def test_the_password_is_nowhere_but_in_its_files(local: Local) -> None:
         redis.Redis("127.0.0.1", local.ports[0]).ping()
 
 
+@pytest.mark.long
 def test_old_versions_are_pruned_and_none_that_is_used(local: Local) -> None:
     """Made of copies of the real one; a server that runs from an old version keeps it, and so does another's link."""
     assert local.run().proved

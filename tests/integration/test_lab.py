@@ -68,6 +68,7 @@ def test_each_host_has_an_identity_of_its_own(three: list[LabHost]) -> None:
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_kernel_settings_stay_inside_a_host_and_survive_its_reboot(lab: Lab, three: list[LabHost]) -> None:
     overcommit, pages = Path("/proc/sys/vm/overcommit_memory"), Path("/sys/kernel/mm/transparent_hugepage/enabled")
     before = overcommit.read_text(), pages.read_text()
@@ -86,6 +87,7 @@ def test_kernel_settings_stay_inside_a_host_and_survive_its_reboot(lab: Lab, thr
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_a_host_that_reboots_itself_comes_back_with_its_disk(three: list[LabHost]) -> None:
     host = three[0]
     ssh(host, "echo kept > keep")
@@ -99,6 +101,7 @@ def test_a_host_that_reboots_itself_comes_back_with_its_disk(three: list[LabHost
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_a_reset_host_is_as_if_just_installed(lab: Lab, three: list[LabHost]) -> None:
     host, other = three[:2]
     old = ssh(host, "cat /etc/machine-id; echo x > mine; sudo touch /etc/mine").stdout
@@ -126,6 +129,7 @@ def test_a_partition_cuts_two_hosts_and_nothing_else(lab: Lab, three: list[LabHo
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_a_one_way_partition_lets_packets_out(lab: Lab, three: list[LabHost]) -> None:
     one, two, _ = three
 
@@ -157,6 +161,7 @@ def test_a_blocked_port_hangs_or_refuses_and_the_others_work(lab: Lab, three: li
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_a_lost_host_says_no_farewell_and_keeps_its_disk(lab: Lab, three: list[LabHost]) -> None:
     host = three[0]
     ssh(host, "echo kept > keep; sync")
@@ -175,6 +180,7 @@ def test_a_lost_host_says_no_farewell_and_keeps_its_disk(lab: Lab, three: list[L
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_a_full_disk_is_full_for_everybody_until_freed(lab: Lab, three: list[LabHost]) -> None:
     host, path = three[0], "/var/lib/data"
     ssh(host, f"sudo mkdir {path}; sudo chown deploy {path}; echo kept > {path}/keep")
@@ -196,6 +202,7 @@ def test_a_full_disk_is_full_for_everybody_until_freed(lab: Lab, three: list[Lab
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_up_recovers_from_a_killed_controller_and_from_dead_hosts(lab: Lab) -> None:
     lab.down()
     words = [sys.executable, "-m", "tests.kit.lab", "--lab", lab.name, "up", "3"]
@@ -213,6 +220,7 @@ def test_up_recovers_from_a_killed_controller_and_from_dead_hosts(lab: Lab) -> N
 
 
 @pytest.mark.lab
+@pytest.mark.long
 def test_up_leaves_running_hosts_alone(lab: Lab, three: list[LabHost]) -> None:
     leaders = [host.machine.leader() for host in three]
     assert [host.machine.leader() for host in lab.ensure(3)] == leaders

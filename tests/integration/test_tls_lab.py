@@ -50,6 +50,7 @@ def test_certificates_are_renewed_through_ssh_and_a_crashed_server_asks_its_repl
     assert cluster.run().proved
 
 
+@pytest.mark.long
 def test_a_stopped_cluster_takes_tls_and_keeps_its_data(lab: Lab, tmp_path: Path) -> None:
     hosts = lab.fresh(3)
     cluster = Deployed(tmp_path, hosts, "redis")
