@@ -96,7 +96,7 @@ def test_a_replica_that_was_behind_is_not_preferred_to_the_disk(tmp_path: Path, 
     with cluster(tmp_path / "host", bundled_binary(), kept) as made:
         made.write(0)
         made.unlink(0, 3)
-        time.sleep(3)  # seconds are all that servers tell
+        time.sleep(5)  # the guard allows for 2 s, and times are rounded to whole seconds
         later = made.write(0, 500, confirmed=False)
         if kept is SNAPSHOTS:
             made.client(0).save()
