@@ -99,7 +99,10 @@ def changes_of(result: AnsibleResult) -> list[str]:
 def files_of(host: LabHost) -> dict[str, list[object]]:
     found: dict[str, list[object]] = json.loads(host.exec(["python3", "-", host.address], stdin=FILES).stdout)
     assert len(found) > 5000
-    return found
+    return {
+        path.replace(f".shardwright-storage.{host.name}", ".shardwright-storage.HOST"): row
+        for path, row in found.items()
+    }
 
 
 def running_on(host: LabHost) -> set[str]:
