@@ -77,7 +77,7 @@ def remount(environment: str, allow: tuple[str, ...], dry: bool, reports: Path) 
             there, platform, Command.REMOUNT, options, lambda: closing(progress_to(sys.stderr)), wording=for_apply
         )
         lines = preview_remount(session) if dry else remounting(session)
-    click.echo(for_environment(there.place)("\n".join(lines)) or "no mount is stale; nothing was changed")
+    click.echo(for_environment(there.place)("\n".join(lines)) or "no mount is stale")
     if lines and not dry:
         click.echo(f"the servers there are stopped; to start them: shardwright deploy {there.place}")
 
