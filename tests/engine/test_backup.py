@@ -535,6 +535,7 @@ def digests(site: Site) -> list[object]:
     return [one.execute_command("DEBUG", "DIGEST") for one in clients]
 
 
+@pytest.mark.long
 def test_an_older_engine_gets_its_backup_back_by_its_own_server(tmp_path: Path) -> None:
     """The values that the bundled Valkey writes are refused by Redis 7."""
     redis_7 = release_or_skip("redis", "7.0")

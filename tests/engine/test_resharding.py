@@ -130,6 +130,7 @@ def test_a_leaving_host_is_emptied_and_stays_forgotten(tmp_path: Path, binary: P
 
 
 @releases("redis-7.0", "valkey-9.1")
+@pytest.mark.long
 def test_all_hosts_are_replaced_at_once(tmp_path: Path, binary: Path) -> None:
     """The hosts that hold the data and those that are to hold it know nothing of one another at first."""
     with formed(tmp_path, 12, binary=binary) as made:

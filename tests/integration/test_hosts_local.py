@@ -432,6 +432,7 @@ def test_a_plan_that_was_read_is_deployed_once(local: Local) -> None:
     assert "Connecting" not in missing.err
 
 
+@pytest.mark.long
 def test_a_rolling_restart_loses_no_write(local: Local) -> None:
     """With restart=no it is only said; killed on the way, the next run goes on; a second run changes nothing."""
     assert local.run().proved
@@ -497,6 +498,7 @@ def test_live_settings_change_and_return_to_defaults_without_a_restart(local: Lo
     assert local.run().changed_nothing
 
 
+@pytest.mark.long
 def test_persistence_switched_on_and_off_loses_nothing(local: Local) -> None:
     local.write(local.spec("persistence: {aof: false}"))
     assert local.run().proved
@@ -549,6 +551,7 @@ def test_an_interrupted_run_says_so_and_goes_on_next_time(local: Local, number: 
     assert local.run().proved
 
 
+@pytest.mark.long
 def test_an_interrupted_run_moves_no_more_slots(local: Local) -> None:
     local.write(local.spec().replace("shards: 3", "shards: 6").replace("replicas: 1", "replicas: 0"))
     assert local.run().proved
@@ -596,6 +599,7 @@ def test_another_password_is_refused_while_the_files_still_fit(local: Local, mon
     assert local.run().changed_nothing
 
 
+@pytest.mark.long
 def test_a_new_password_with_both_valid_in_between(local: Local) -> None:
     assert local.run().proved
     before = local.pids()
@@ -638,6 +642,7 @@ def test_a_new_password_with_both_valid_in_between(local: Local) -> None:
     assert not [word for text in [*texts, *map(local.config, local.ports)] for word in hashes if word in text]
 
 
+@pytest.mark.long
 def test_other_ports_make_no_second_cluster(local: Local) -> None:
     assert local.run().proved
     there = local.pids()
@@ -710,6 +715,7 @@ def test_lost_and_damaged_lists_of_nodes_come_back_from_their_copies(local: Loca
     assert again.changed_nothing, again
 
 
+@pytest.mark.long
 def test_an_identity_that_answers_elsewhere_is_not_restored(local: Local) -> None:
     assert local.run().proved
     pairs, before = fills(local), ids(local)
@@ -773,6 +779,7 @@ def little_memory(pid: int, more: int) -> Iterator[None]:
         group.rmdir()
 
 
+@pytest.mark.long
 def test_a_server_that_the_kernel_killed_for_lack_of_memory_is_named_and_started_again(local: Local) -> None:
     local.write(local.spec("settings: {cluster-node-timeout: 2000}"))
     assert local.run().proved
@@ -828,6 +835,7 @@ def cut_snapshot(data: Path) -> Path:
     ],
     ids=["aof-of-a-primary", "snapshot-of-a-replica"],
 )
+@pytest.mark.long
 def test_damaged_data_is_named_left_alone_and_given_back_by_another_member(
     local: Local, kept: str, damage: Callable[[Path], Path], role: str, words: str
 ) -> None:

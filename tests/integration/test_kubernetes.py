@@ -373,6 +373,7 @@ def test_each_pod_gets_its_own_directory_of_an_nfs_server(environment: Pods, kub
     assert environment.kubectl("get", "persistentvolumeclaims", path).split() == ["Bound"] * 6
 
 
+@pytest.mark.long
 def test_a_cluster_made_by_hand_moves_to_new_pods_while_clients_write(environment: Pods, tmp_path: Path) -> None:
     """Its own pods redirect clients that know only them."""
     home = tmp_path / "taken"
