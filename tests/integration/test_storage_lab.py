@@ -34,4 +34,4 @@ def test_servers_and_sentinels_need_their_mount(lab: Lab, tmp_path: Path) -> Non
     for unit in ("shardwright-trial@6379", "shardwright-trial-sentinel@26379"):
         assert "srv-data.mount" in host.exec(["systemctl", "show", "-p", "Requires", unit]).stdout
     done = site.shardwright("storage", "remount", ".")
-    assert (done.code, done.out) == (0, "no mount is stale; nothing was changed\n"), done
+    assert (done.code, done.out) == (0, "no mount is stale\n"), done
