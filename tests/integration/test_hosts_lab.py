@@ -424,7 +424,7 @@ def wait_for(what: Callable[[], bool], seconds: float = 60) -> None:
 
 def test_the_files_of_a_host_say_nothing_to_its_other_users(three: Deployed) -> None:
     assert three.run().proved
-    search = "grep -rl --exclude-dir=proc --exclude-dir=sys can4ry- / 2>/dev/null; true"
+    search = "grep -rl --exclude-dir=proc --exclude-dir=sys 'can4r[y]-' / 2>/dev/null; true"
     for host in three.hosts:
         holders = host.exec(["sh", "-c", search], timeout=120).stdout.split()
         assert holders == ["/etc/shardwright/trial/6379.conf"]
