@@ -214,7 +214,7 @@ def test_a_backup_that_is_killed_is_no_good_one(site: Site, tmp_path: Path) -> N
     environment = {"SHARDWRIGHT_PASSWORD": PASSWORD, "PATH": "/usr/bin:/bin"}
     environment["TMPDIR"] = str(tmp_path)  # what a killed command leaves
     site.delay_snapshots(20)
-    with subprocess.Popen(command, env=environment, stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(command, env=environment) as process:
         eventually(lambda: any((tmp_path / "sets").glob("*/shard-1.rdb")), "the first shard is asked for", 60)
         assert "[locked]" in run("backup", str(site.directory), "--to", str(tmp_path)).stderr
         process.kill()

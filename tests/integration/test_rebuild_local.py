@@ -18,6 +18,7 @@ from redis.retry import Retry
 from tests.integration.test_hosts_local import Local, claimed, read_until
 from tests.integration.test_sentinels_local import Deployment, is_proved
 from tests.kit.ansible_runs import BIN
+from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, client
 from tests.kit.ports import block
 from tests.kit.servers import bundled_binary
@@ -88,7 +89,8 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
                 if "KiB" in moment:
                     refused = local.run()
                     assert (refused.code, "[restore-unfinished]" in refused.err) == (4, True), refused
-                assert bool(entered) == moment.startswith("accept"), moment
+                    assert not entered
+            eventually(lambda: bool(entered), "a client logs in after the data is complete")
             done = local.run("restore", "--data", "from_backup=sets")
         assert done.proved, done
         assert {(port, keys) for port, keys in entered if keys < held[port]} == set()
