@@ -5,10 +5,5 @@
   hosts: localhost
   connection: local
   gather_facts: false
-  tasks:
-    - name: Create the pods, form the cluster and verify it
-      shardwright.deploy.form:
-        spec: "{{ shardwright_spec }}"
-        allow: "{{ cluster_allow | default([]) }}"
-        restart: "{{ cluster_restart | default(true) }}"
-        reports: "{{ cluster_reports | default('reports') }}"
+  roles:
+    - role: shardwright.deploy.kubernetes

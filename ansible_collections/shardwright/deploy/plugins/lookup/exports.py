@@ -6,7 +6,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 name: exports
 short_description: What an NFS server must export for a shardwright cluster
-version_added: 0.1.0
+version_added: 0.2.0
 author: The shardwright authors (@shardwright)
 description:
   - Returns each directory that hosts mount from this server, with the addresses of these hosts. Reads no password.
