@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.releases import releases
-from tests.kit.sentinels import NEXT, PASSWORD, Machine, machine_in
+from tests.kit.sentinels import NEXT, PASSWORD, Machine, machine_in, wait_for
 from tests.kit.writer import writing
 
-from shardwright.errors import PlanError
+from shardwright.errors import ApplyError, PlanError
 from shardwright.model.seat import Seat
 from shardwright.ports import Answer, Command, Transport
 
@@ -102,6 +102,46 @@ def test_all_restart_with_new_addresses(machine: Machine) -> None:
     assert_whole(machine)
 
 
+@pytest.mark.long
+@both
+def test_a_sentinel_with_a_wrong_password_is_corrected(machine: Machine) -> None:
+    form(machine)
+    stray = machine.at(machine.sentinel_ports[1])
+    stray.sentinel_set("cache", "auth-pass", "wrong")
+    wait_for(lambda: stray.sentinel_master("cache")["is_sdown"])
+    machine.deploy()
+    assert stray.sentinel_master("cache")["flags"] == "master"
+    assert_whole(machine)
+
+
+@pytest.mark.long
+@releases("redis-7.0")
+def test_a_primary_that_does_not_pause_writes_is_not_replaced(machine: Machine) -> None:
+    form(machine)
+    old = machine.primary()
+    machine.at(old).execute_command("ACL", "SETUSER", "default", "-client|pause")
+    with pytest.raises(ApplyError, match="did not pause writes: NOPERM"):
+        machine.deploy(f"here:{machine.ports[1]}")
+    assert machine.primary() == old
+
+
+@pytest.mark.long
+@releases("valkey-9.1")
+def test_the_last_linked_replica_restarts_only_when_another_one_has_a_copy(machine: Machine) -> None:
+    form(machine)
+    primary, syncing, outdated = machine.ports
+    machine.running[outdated].binary = Path("an older one")
+    machine.at(primary).config_set("rdb-key-save-delay", 1_000_000)
+    machine.at(primary).mset(dict.fromkeys("abcdef", 1))
+    machine.at(syncing).replicaof("NO", "ONE")
+    machine.at(syncing).replicaof(machine.address, primary)
+    wait_for(lambda: machine.at(primary).info()["rdb_bgsave_in_progress"])
+    machine.at(primary).config_set("rdb-key-save-delay", 0)  # the running fork keeps it
+    with writing(machine.sentinel_ports, PASSWORD, name="cache") as told:
+        assert f"restart here:{outdated}" in machine.deploy()["steps"]
+    assert told.failed == []
+
+
 def let_primary_leave(machine: Machine) -> None:
     form(machine)
     old, *others = machine.ports
@@ -122,6 +162,9 @@ def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) ->
     assert old.get("kept") == "yes"
     with pytest.raises(Exception, match="NOREPLICAS"):
         old.set("kept", "no")
+    machine.ports, machine.leaving = [*machine.leaving, *machine.ports[:2]], (machine.ports[2],)
+    machine.deploy(allowed=["discards-writes"])  # the old host can come back
+    assert_whole(machine)
 
 
 @dataclass

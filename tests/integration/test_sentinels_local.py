@@ -425,3 +425,24 @@ def test_remove_asks_for_consent_and_leaves_nothing(deployed: Deployment) -> Non
     for port in deployed.ports:
         with pytest.raises(redis.ConnectionError):
             deployed.at(port).ping()
+
+
+@pytest.mark.long
+def test_a_primary_that_was_reinstalled_during_an_outage_of_all_empties_no_replica(tmp_path: Path) -> None:
+    """No Sentinel answers when it starts, as in a first deploy."""
+    with block(3) as ports:
+        made = Deployment(tmp_path, ports)
+        try:
+            assert is_proved(made.run())
+            old, heir = made.primary(), min(made.replicas())
+            with made.at(old).client() as primary:
+                assert (primary.set("kept", "yes"), primary.waitaof(1, 2, 4000)) == (True, [1, 2])
+            made.end()
+            for port in (old, old + 20_000):
+                shutil.rmtree(made.base / f"data/{made.name}/{port}")
+                (made.base / f"config/{made.name}/{port}.expected").unlink(missing_ok=True)
+            done = made.run("cluster", "--data", f"primary=here:{heir}", "--data", "allow=discards-writes")
+            assert is_proved(done), done
+            assert [made.at(port).get("kept") for port in ports] == ["yes"] * 3
+        finally:
+            made.end()

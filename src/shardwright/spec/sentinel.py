@@ -80,6 +80,9 @@ def _settings(draft: Draft) -> None:
         if name.lower().startswith("cluster-"):
             wanted = "no settings of a cluster with mode: sentinel"
             draft.refuse("not-with-sentinels", ("settings", name), name, wanted, "remove it", key=True)
+        if name.lower() in ("replica-priority", "slave-priority") and value in ("0", "1"):
+            hint = "remove it: Sentinels promote no replica with 0, and a planned failover needs 1"
+            draft.refuse("priority-too-low", ("settings", name), f"{name} {value}", "at least 2", hint)
         if name.lower() in ("min-replicas-to-write", "min-slaves-to-write") and value == "0":
             hint = "a primary that is cut off would accept writes until the network is back, and then lose them"
             draft.warn("loss-unbounded", ("settings", name), f"{name} 0", "at least 1, the default", hint)

@@ -162,7 +162,11 @@ STRANGE = replace(watch(), primary=("10.0.0.9", 6379))
             "failover",
         ),
         (but(formed(), sentinels={S1: watching(watch(), tilt=True)}), "sentinels-unsettled", "TILT"),
-        (but(formed(), sentinels={S1: watching(watch(doubts=("s_down",)))}), "sentinels-unsettled", "s_down"),
+        (
+            but(formed(), sentinels=dict.fromkeys(SENTINELS[:2], watching(watch(doubts=("s_down",))))),
+            "sentinels-unsettled",
+            "s_down",
+        ),
         (but(formed(), sentinels=dict.fromkeys(SENTINELS, watching(STRANGE))), "primary-foreign", "10.0.0.9:6379"),
         (
             but(formed(), sentinels={S1: watching(watch(), names=frozenset({"cache", "old"}))}),

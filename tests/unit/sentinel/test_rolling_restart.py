@@ -107,3 +107,8 @@ def test_a_way_back_to_an_older_engine_is_refused() -> None:
     with pytest.raises(PlanError) as caught:
         plan(older, but(formed(), servers=newer, outdated={B: OLD}))
     assert caught.value.code == "downgrades"
+
+
+def test_a_server_whose_disk_was_full_rewrites_its_file_before_it_restarts() -> None:
+    state = but(formed(), servers={B: server(B, A, write_errors=True, aof_enabled=True)}, outdated={B: OLD})
+    assert words(plan(wanted(), state)) == [f"restart {B} after a rewrite of its append-only file: {OLD[0]}"]

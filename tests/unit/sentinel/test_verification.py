@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.unit.sentinel.deployments import SENTINELS, A, B, but, formed, server, silent, wanted, watch, watching
 
+from shardwright.errors import SpecError
 from shardwright.model.report import Severity
 from shardwright.modes.sentinel.state import Known, State
 from shardwright.modes.sentinel.verify import verify
@@ -12,6 +13,12 @@ from shardwright.report.text import Verdict, counts_text, verdict_of
 
 S1 = SENTINELS[0]
 CUT_OFF = dict.fromkeys(watch().replicas, Known(lost=True))
+AWAY = ("127.0.0.1", 27001)
+APART = {
+    S1: watching(watch(sentinels={**watch().sentinels, AWAY: Known(lost=True)})),
+    SENTINELS[1]: watching(watch(), at=AWAY),
+}
+"""One Sentinel does not reach another. With the third, it still has a quorum."""
 
 
 def test_a_healthy_one_says_what_was_checked() -> None:
@@ -35,6 +42,8 @@ def test_a_healthy_one_says_what_was_checked() -> None:
     ("state", "code", "subject"),
     [
         (but(formed(), sentinels={S1: watching(watch(replicas=CUT_OFF))}), "sentinel-cut-off", S1),
+        (but(formed(), sentinels=APART), "sentinel-cut-off", S1),
+        (but(formed(), sentinels={S1: watching(watch(), names={"cache", "mymaster"})}), "primary-renamed", S1),
         (but(formed(), silences=silent(S1)), "node-silent", S1),
         (but(formed(), sentinels={S1: watching(None)}), "sentinel-idle", S1),
         (but(formed(), sentinels={S1: watching(watch(), tilt=True)}), "sentinel-tilt", S1),
@@ -58,3 +67,8 @@ def test_a_defect_is_an_error_at_its_place(state: State, code: str, subject: obj
     assert not report.healthy
     errors = {(finding.code, finding.subject) for finding in report.findings if finding.severity is Severity.ERROR}
     assert (code, str(subject)) in errors
+
+
+def test_a_priority_that_prevents_every_failover_is_refused() -> None:
+    with pytest.raises(SpecError, match="priority-too-low"):
+        wanted("settings: {replica-priority: 0}")

@@ -28,7 +28,10 @@ PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", 
 """Read-only: the users of a Sentinel, with the hashes of their passwords, and the login that it uses for other
 Sentinels."""
 _PROMOTE: tuple[Command, ...] = (("REPLICAOF", "NO", "ONE"), ("CONFIG", "REWRITE"))
+_ANNOUNCE = "replica-announce-ip"
 _DETACH: tuple[Command, ...] = (
+    # A Sentinel that still knows the server attaches it again. Those that forgot it ignore this invalid address.
+    config_set(_ANNOUNCE, ".leaving"),
     config_set_all((("min-replicas-to-write", "1"), ("min-replicas-max-lag", "5"), (PRIORITY, "0"))),
     *_PROMOTE,
     ("CLIENT", "KILL", "TYPE", "normal"),
@@ -51,9 +54,9 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
     """
     name = topology.primary_name
     match step:
-        case Replicate(primary=primary):
-            at = addresses.endpoint(primary)
-            return ("REPLICAOF", at.host, at.port), ("CONFIG", "REWRITE")  # as Sentinels do: it survives a restart
+        case Replicate(node=node, primary=primary):
+            at, own = addresses.endpoint(primary), config_set(_ANNOUNCE, addresses.endpoint(node).host)  # see _DETACH
+            return own, ("REPLICAOF", at.host, at.port), ("CONFIG", "REWRITE")  # it survives a restart
         case Monitor(primary=primary):
             at = addresses.endpoint(primary)
             watch: Command = ("SENTINEL", "MONITOR", name, at.host, at.port, topology.quorum)

@@ -32,7 +32,7 @@ _ANSWERING = _WELL | {"master_down", "promoted", "reconf_sent", "reconf_inprog",
 
 def server_questions(settings: Sequence[str]) -> tuple[Command, ...]:
     """The commands whose replies `parse_server` reads."""
-    return (("INFO", "server", *load.INFO_SECTIONS), ("CONFIG", "GET", *settings))
+    return (("INFO", "server", "errorstats", *load.INFO_SECTIONS), ("CONFIG", "GET", *settings))
 
 
 def sentinel_questions(name: str) -> tuple[Command, ...]:
@@ -83,6 +83,7 @@ def parse_server(at: Address, replies: Sequence[Reply]) -> ServerView:
         forked=number(info, "second_repl_offset"),
         writable=not replica
         and (_GOOD not in info or number(info, _GOOD) >= number(settings, "min-replicas-to-write")),
+        write_errors="errorstat_MISCONF" in info,
         unsaved=number(info, "rdb_changes_since_last_save"),
         saved=number(info, "rdb_last_save_time"),
     )

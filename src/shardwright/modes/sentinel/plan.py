@@ -26,7 +26,7 @@ from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
 from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import rolling_restart
-from shardwright.modes.sentinel.state import State, busy
+from shardwright.modes.sentinel.state import State, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 
 COPY_LIMIT = 3600.0
@@ -50,7 +50,7 @@ def plan(topology: Topology, state: State) -> Plan:
     _refuse_other_names(topology, state)
     primary, fingerprint = choose_primary(topology, state), digest(basis(topology, state))
     leader = state.servers[primary]
-    wrong = [seat for seat, watch in state.watches.items() if watch.primary != leader.at or leader.primary]
+    wrong = [s for s, w in state.watches.items() if w.primary != leader.at or leader.primary or outvoted(w, state)]
     idle = {seat: replace(state.sentinels[seat], watch=None) for seat in wrong}
     state = replace(state, sentinels={**state.sentinels, **idle})
     leaving = tuple(leaving_phases(topology, state))

@@ -58,7 +58,8 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
 def _restart(seat: Seat, state: State) -> Phase:
     """Restart one server or Sentinel. The time limit includes loading its data and copying that of the primary."""
     memory = max(view.memory for view in state.servers.values()) if seat in state.servers else 0
-    step = Restart(seat, "; ".join(state.outdated[seat]))
+    damaged = seat in state.servers and state.servers[seat].write_errors and state.servers[seat].aof_enabled
+    step = Restart(seat, "; ".join(state.outdated[seat]), after_rewrite=damaged)
     return Phase("restart", (step,), Until.RESTARTED, START_LIMIT + 2 * memory / BYTES_A_SECOND)
 
 

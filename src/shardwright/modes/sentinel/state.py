@@ -33,6 +33,7 @@ class ServerView:
         histories: the IDs of its replication streams: the current one, and the one before its last change of role.
         forked: the offset at which it left the earlier stream.
         writable: whether it is a primary with as many replicas as `min-replicas-to-write` asks for.
+        write_errors: since its start, it has refused writes because it could not write to its disk.
         unsaved: the number of writes since its last snapshot.
         saved: when it wrote that snapshot, or started; seconds since 1970.
         product, version, settings, run_id, pid, syncing, aof_enabled, failing, load: see `ObservedServer`.
@@ -57,6 +58,7 @@ class ServerView:
     histories: tuple[str, str] = ("", "")
     forked: int = 0
     writable: bool = False
+    write_errors: bool = False
     unsaved: int = 0
     saved: int = 0
 
@@ -211,8 +213,16 @@ def incomplete(topology: Topology, state: State) -> str:
 
 
 def unreached(watch: Watch, state: State) -> list[Seat]:
-    """The running replicas that a Sentinel takes for down. It would not promote them."""
-    return [seat for seat, view in state.staying.items() if watch.replicas.get(view.at, Known()).lost]
+    """The running replicas and Sentinels that a Sentinel takes for down. It can't use them in a failover."""
+    lost = {at for at, known in (*watch.replicas.items(), *watch.sentinels.items()) if known.lost}
+    replicas = [seat for seat, view in state.staying.items() if view.at in lost]
+    return replicas + [seat for seat, view in state.sentinels.items() if view.at in lost and not seat.leaving]
+
+
+def outvoted(watch: Watch, state: State) -> bool:
+    """Whether a Sentinel takes a primary for down that most Sentinels reach. It may have a wrong password."""
+    reaching = sum(other.primary == watch.primary and not other.doubts for other in state.watches.values())
+    return "s_down" in watch.doubts and 2 * reaching > len(state.sentinels)
 
 
 def unlinked(state: State) -> str:
@@ -237,7 +247,8 @@ def busy(state: State) -> str:
             return f"{seat} is in TILT mode: its clock has jumped"
     primaries = {view.at for view in state.servers.values() if view.primary is None}
     for seat, watch in state.watches.items():
-        if "failover_in_progress" in watch.doubts or (watch.doubts and watch.primary in primaries):
+        doubted = watch.doubts and watch.primary in primaries and not outvoted(watch, state)
+        if doubted or "failover_in_progress" in watch.doubts:
             return _doubts(seat, watch, state)
     return ""
 

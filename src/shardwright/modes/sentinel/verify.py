@@ -58,6 +58,9 @@ def _agreement(topology: Topology, state: State) -> Iterator[Finding]:
             yield Finding(
                 "sentinel-tilt", Severity.ERROR, str(seat), text, "check the host's clock and load; wait 30 s"
             )
+        for other in sorted(view.names - {name}):
+            text = f"{seat} watches a primary {other}, and cluster.yml calls it {name}"
+            yield Finding("primary-renamed", Severity.ERROR, str(seat), text, f"send it: SENTINEL REMOVE {other}")
         if view.watch is None:
             yield Finding("sentinel-idle", Severity.ERROR, str(seat), f"{seat} does not watch {name}", f"run: {DEPLOY}")
         elif view.watch.doubts:
@@ -105,7 +108,7 @@ def _known(topology: Topology, state: State) -> Iterator[Finding]:
         yield Finding("sentinel-counts", Severity.ERROR, str(seat), f"{text}, wanted {others} and {replicas}", hint)
     for seat, watch in state.watches.items():
         if lost := unreached(watch, state):
-            text = f"{seat} does not reach {', '.join(map(str, lost))}, so it can't fail over there"
+            text = f"{seat} does not reach {', '.join(map(str, lost))}, so a failover may fail"
             yield Finding(
                 "sentinel-cut-off", Severity.ERROR, str(seat), text, "check the firewalls between their hosts"
             )

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
@@ -19,7 +19,7 @@ from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.replication.control.read_restart_needs import RestartNeeds
 from shardwright.modes.replication.control.restart import restart, restart_error
-from shardwright.modes.replication.control.save_files import save_snapshots
+from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
 from shardwright.modes.replication.control.watch_first_server import SettingsTrial
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
@@ -27,7 +27,7 @@ from shardwright.modes.sentinel.control.fail_over import hand_over
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.phase_ends import awaited, unmet
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
-from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.error_replies import RefusalReason, reason_of
 
@@ -49,16 +49,23 @@ class PhaseRunner:
     def carry_out(self, phase: Phase, before: State) -> None:
         """Carry out a phase that was planned on `before`, and wait until it took effect.
 
-        Returns early if a new plan is needed: the primary has changed before a restart, or a setting turned out to need
-        one.
+        Returns early if a new plan is needed: a restart had to wait for a replica, the primary has changed before it, or
+        a setting turned out to need one.
 
         Raises:
             ApplyError: ``step-refused``, ``restart-failed``, ``wait-timed-out``.
         """
         self._tell(phase, Moment.STARTED, count(len(phase.steps), "step"))
         restarts = [step for step in phase.steps if isinstance(step, Restart)]
+        doubtful = {step.node: step for step in restarts if step.after_rewrite}
+        if doubtful and (failed := rewrite_aofs([*doubtful], phase, self.context)):
+            raise _refused(phase, {doubtful[seat]: why for seat, why in failed.items()})
         if restarts and observe(self.topology, self.context.transport).primary != before.primary:
             self._tell(phase, Moment.WAITING, "the primary has changed; looking again")
+            return
+        linked = any(step.node in before.servers and before.servers[step.node].primary_link_up for step in restarts)
+        if linked and unlinked(before):  # the primary may need this replica to accept writes
+            self._await_end(replace(phase, steps=()), before)
             return
         done = self.context.record.begin(phase)
         done.update(phase.steps)  # recorded before they are sent, so that an interrupted run reports them
@@ -70,9 +77,7 @@ class PhaseRunner:
             self._tell(phase, Moment.WAITING, "a setting needs a restart; looking again")
             return
         if refused:
-            lines = "\n".join(f"- {step}: {why}" for step, why in refused.items())
-            text = f"'{phase.name}': {len(refused)} of {count(len(phase.steps), 'step')} were refused:\n{lines}"
-            raise ApplyError("step-refused", text, hint="fix what the server reports; then run the same command again")
+            raise _refused(phase, refused)
         self._await_end(phase, before)
 
     def _taken_at_start(self, step: Step, why: str) -> bool:
@@ -132,3 +137,9 @@ class PhaseRunner:
 
     def _tell(self, phase: Phase, moment: Moment, detail: str = "") -> None:
         self.context.progress(ProgressEvent(moment, phase.name, detail))
+
+
+def _refused(phase: Phase, refused: Mapping[Step, str]) -> ApplyError:
+    lines = "\n".join(f"- {step}: {why}" for step, why in refused.items())
+    text = f"'{phase.name}': {len(refused)} of {count(len(phase.steps), 'step')} were refused:\n{lines}"
+    return ApplyError("step-refused", text, hint="fix what the server reports; then run the same command again")

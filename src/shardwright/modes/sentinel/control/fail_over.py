@@ -24,8 +24,8 @@ from shardwright.server.replies import Unreadable, number, parse_fields, text_of
 
 TIMEOUT = 2.0
 """Time limit in seconds for one answer."""
-HELD = 3.0
-"""Length of one write pause in seconds. The run extends the pause while it needs it."""
+HELD = 4 * TIMEOUT
+"""Length of one write pause in seconds. It outlasts the three slow answers that can lie between two renewals."""
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
 MOMENT = 600
@@ -47,7 +47,9 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
     started = context.clock.now()
     begun = False
     try:
-        _ask(step.primary, hold_writes(round(HELD * 1000)), context)
+        paused = _pause(step.primary, context)
+        if refused := paused.detail if isinstance(paused, Silence) else _failure(paused):
+            return f"{step.primary} did not pause writes: {refused}"
         wanted = _offset(step.primary, "master_repl_offset", context)
         if not wanted or not _await(
             lambda: _offset(step.node, "slave_repl_offset", context) >= wanted, CATCH_UP, step, context
@@ -98,16 +100,17 @@ def _await_moment(sentinel: Seat, heir: Address, topology: Topology, context: Ru
 
 def _await(done: Callable[[], bool], limit: float, step: Failover, context: RunContext) -> bool:
     """Wait until `done` is true, and keep writes paused meanwhile. Returns False after `limit` seconds."""
-    started = held = context.clock.now()
-    while not done():
-        now = context.clock.now()
-        if now - started > limit:
-            return False
-        if now - held > HELD / 3:
-            _ask(step.primary, hold_writes(round(HELD * 1000)), context)
-            held = now
+    end = context.clock.now() + limit
+    while context.clock.now() <= end:
+        _pause(step.primary, context)
+        if done():
+            return True
         context.clock.sleep(0.02)
-    return True
+    return False
+
+
+def _pause(primary: Seat, context: RunContext) -> Answer:
+    return _ask(primary, hold_writes(round(HELD * 1000)), context)
 
 
 def _ask(seat: Seat, command: Command, context: RunContext) -> Answer:
