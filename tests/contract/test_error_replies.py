@@ -40,6 +40,8 @@ def test_commands_that_are_for_other_nodes(bench: MakeBench) -> None:
     assert reason(b, 0, f"CLUSTER SETSLOT 0 IMPORTING {b.ids[1]}") is RefusalReason.OWNS_SLOT
     assert reason(b, 1, f"CLUSTER SETSLOT 0 MIGRATING {b.ids[2]}") is RefusalReason.LACKS_SLOT
     assert reason(b, 1, "SET b 1") is RefusalReason.MOVED
+    if isinstance(b, RealBench):
+        assert reason(b, 0, "RESTORE b 0 not-a-dumped-value") is RefusalReason.UNREADABLE_VALUE
 
 
 def test_a_setting_that_is_read_only_at_the_start(bench: MakeBench) -> None:

@@ -19,7 +19,6 @@ from shardwright.errors import ApplyError, Problem, SpecError
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price
 from shardwright.model.saved_plan import SavedPlan, digest
-from shardwright.modes.cluster.plan.fingerprint import Basis
 from shardwright.modes.replication.stale_plan import refuse_foreign_plan
 from shardwright.report.plan_text import SCHEMA, plan_json
 from shardwright.spec.model import ClusterSpec
@@ -29,7 +28,7 @@ KIND = "shardwright-plan"
 MOST_BYTES = 256 << 20
 
 
-def write_plan(path: Path, spec_path: Path, cluster: str, made: Plan, price: Price, basis: Basis) -> None:
+def write_plan(path: Path, spec_path: Path, cluster: str, made: Plan, price: Price, basis: Mapping[str, Any]) -> None:
     """Write the plan to a file with mode 0600.
 
     Args:

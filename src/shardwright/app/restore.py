@@ -32,6 +32,7 @@ from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.commands import END_RESTORE, begin_restore, load_function, try_value
+from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number
 from shardwright.spec.model import ClusterSpec
@@ -230,7 +231,8 @@ def _require_readable(reader: Transport, shards: Sequence[ShardState], transport
         return
     seat, value = note_keeper(shards), min((value for _, _, value in rows), key=len)
     answer = transport.ask({seat: [try_value(value)]}, timeout=SECONDS)[seat]
-    if not isinstance(answer, Silence) and isinstance(said := answer[0], ReplyError) and "payload" in said.message:
+    said = None if isinstance(answer, Silence) else answer[0]
+    if isinstance(said, ReplyError) and reason_of(said.message) is RefusalReason.UNREADABLE_VALUE:
         text = f"{seat} can't read the values of the engine on this machine: {said.message}; nothing was written"
         hint = "install the cluster's engine on this machine, and name its server: --server /usr/bin/valkey-server"
         raise PlanError("restore-engine-older", text, hint=hint)

@@ -1,1 +1,1 @@
-"""The old place of what is now in `shardwright.inventory`; kept for inventories that were written for version 0.1.0."""
+"""The imports that inventories and deploy scripts of version 0.1.0 use."""

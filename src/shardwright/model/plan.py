@@ -55,7 +55,10 @@ class Configure:
 
 @dataclass(frozen=True, slots=True)
 class SetEpoch:
-    """Set the config epoch of a node that knows no other nodes."""
+    """Set the config epoch of a node that knows no other nodes.
+
+    If the node is empty, this first finishes an interrupted `Reset`: old keys leave its append-only file.
+    """
 
     node: Seat
     epoch: int

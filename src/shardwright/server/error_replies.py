@@ -25,6 +25,7 @@ class RefusalReason(StrEnum):
         IO_ERROR: the target of a MIGRATE did not answer in time.
         CLUSTER_DISABLED: it is not a cluster node.
         KEY_EXISTS: the target of a MIGRATE or RESTORE already has the key.
+        UNREADABLE_VALUE: it can't read the value in a RESTORE, for example one of a newer engine.
         UNKNOWN_NODE: it does not know the node in the command.
         NOT_A_REPLICA: it is a primary, but the command is for a replica.
         PRIMARY_DOWN: its primary is down, and can't take part in a failover.
@@ -48,6 +49,7 @@ class RefusalReason(StrEnum):
     IO_ERROR = "io-error"
     CLUSTER_DISABLED = "cluster-disabled"
     KEY_EXISTS = "key-exists"
+    UNREADABLE_VALUE = "unreadable-value"
     UNKNOWN_NODE = "unknown-node"
     NOT_A_REPLICA = "not-a-replica"
     PRIMARY_DOWN = "primary-down"
@@ -78,6 +80,7 @@ _BY_TEXT = (
     ("invalid password", RefusalReason.UNAUTHORISED),
     ("This instance has cluster support disabled", RefusalReason.CLUSTER_DISABLED),
     ("Target instance replied with error: BUSYKEY ", RefusalReason.KEY_EXISTS),
+    ("DUMP payload version or checksum are wrong", RefusalReason.UNREADABLE_VALUE),
     ("Unknown node ", RefusalReason.UNKNOWN_NODE),
     ("I don't know about node ", RefusalReason.UNKNOWN_NODE),
     ("You should send CLUSTER FAILOVER to a replica", RefusalReason.NOT_A_REPLICA),

@@ -1,0 +1,5 @@
+"""The old name of `frontends.pyinfra.drill`."""
+
+from shardwright.frontends.pyinfra.drill import drill
+
+__all__ = ["drill"]

@@ -1,0 +1,50 @@
+"""A primary under systemd ends in each way that hosts have. No write that WAIT has confirmed may be lost."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import pytest
+import redis
+from tests.integration.test_hosts_lab import Deployed
+from tests.kit.clusters import eventually
+from tests.kit.environments import client
+from tests.kit.lab import Lab, LabHost
+
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(600)]
+UNIT = "shardwright-trial@6379"
+SLOW_FAILOVER = """\
+persistence: {aof: false, save: ["3600 1"]}
+settings: {cluster-node-timeout: 300000}"""
+"""The disk has none of the keys, and the cluster would not replace a primary before the test gives up."""
+
+
+@pytest.fixture(scope="module")
+def shard(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> list[LabHost]:
+    """The two hosts that have the keys with the tag {b}."""
+    cluster = Deployed(tmp_path_factory.mktemp("crash"), lab.fresh(6), "bundled", SLOW_FAILOVER)
+    done = cluster.run()
+    assert done.proved, done
+    with client(cluster.hosts[0].address, 6379).client() as primary:
+        assert (primary.set("{b}", 1), primary.wait(1, 4000)) == (True, 1)
+    return [host for host in cluster.hosts if client(host.address, 6379).dbsize()]
+
+
+def told(host: LabHost, field: str) -> str:
+    with suppress(redis.RedisError):
+        return str(client(host.address, 6379).info().get(field))
+    return ""
+
+
+@pytest.mark.parametrize("words", [f"kill --signal=KILL {UNIT}", f"restart {UNIT}", "reboot"])
+def test_the_replica_takes_over_with_all_confirmed_writes(shard: list[LabHost], words: str) -> None:
+    old, heir = sorted(shard, key=lambda host: told(host, "role"))
+    keys = {f"{{b}}{n}": words for n in range(500)}
+    with client(old.address, 6379).client() as primary:
+        assert (primary.mset(keys), primary.wait(1, 4000)) == (True, 1)
+    process = told(old, "run_id")
+    old.exec(f"systemctl {words}", check=False)
+    eventually(lambda: told(heir, "role") == "master", "the replica is the primary")
+    eventually(lambda: told(old, "run_id") not in ("", process), "the old primary has restarted")
+    eventually(lambda: told(old, "master_link_status") == "up", "the old primary follows")
+    assert client(heir.address, 6379).mget(keys) == [words] * 500
