@@ -1,8 +1,8 @@
-"""Measures the time from an empty namespace to a working cluster: shardwright against commands by hand.
+"""Measures a cluster on Kubernetes: how fast it forms, and what a client notices of restarts and failures.
 
     sudo .venv/bin/python -m benchmarks.kubernetes [--rounds 3] [--keep]
 
-By hand, this takes a StatefulSet and `--cluster create`. Both ways use the same image and settings on the same
+By hand, forming takes a StatefulSet and `--cluster create`. Both ways use the same image and settings on the same
 Kubernetes with three nodes, and take turns. An independent judge asks every server to decide when the cluster is
 formed.
 """
@@ -10,20 +10,26 @@ formed.
 from __future__ import annotations
 
 import argparse
+import math
 import subprocess
 import tempfile
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from benchmarks.common import BenchmarkError, Spread, load, save, table, write_section
 from benchmarks.judging import Judge
-from tests.kit.kubernetes import KubernetesLab, cluster_for_tests
-from tests.kit.pods import Pods, import_engine, pods_of, start_by_hand
+from tests.kit.kubernetes import cluster_for_tests
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand
+from tests.kit.writer import writing
 
-OURS, BY_HAND = "shardwright deploy", "by hand"
-LIMIT = 300.0
-"""Time limit for one run in seconds."""
+OPEN = ("{password: {env: SHARDWRIGHT_PASSWORD}}", "{open: true}")
+LIMIT = 45.0
+"""Seconds to wait for a formed cluster."""
+FORMED, DELETED = "from nothing to a formed cluster, s", "all pods deleted: until formed again, s"
+Figures = Iterator[tuple[str, float]]
 
 
 def main() -> None:
@@ -31,78 +37,146 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3, help="runs of each way (default 3)")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    began = load()
-    found: dict[str, list[float]] = {OURS: [], BY_HAND: []}
+    began, ways = load(), {"shardwright": ours, "by hand": by_hand}
+    found: dict[str, list[dict[str, float]]] = {way: [] for way in ways}
     with cluster_for_tests() as cluster, tempfile.TemporaryDirectory() as directory:
         if cluster.lab is None:
             raise BenchmarkError("the image can't be given to the nodes of a cluster that somebody else runs")
         image = import_engine(cluster.lab, Path(directory))
         for number in range(options.rounds):
-            for way in found if number % 2 == 0 else reversed(found):
-                found[way].append(measured(cluster.lab, image, way, number))
-                print(f"{way}: {found[way][-1]:.1f} s, load {load()}", flush=True)
-    text = report(found, began)
+            for way in ways if number % 2 == 0 else reversed(ways):
+                with pods_of(cluster.lab, Path(directory), image, "bench") as pods:
+                    found[way].append(dict(ways[way](pods)))
+                print(way, found[way][-1], flush=True)
+                cluster.lab.kubectl("wait", "--for=delete", "namespace/bench", "--timeout=120s", timeout=130)
+    rows = [[name, *(cell(runs, name) for runs in found.values())] for name in found["shardwright"][0]]
+    text = f"{options.rounds} rounds; load {began} at the start.\n\n{table(['', *ways], rows)}"
     print(text)
     if options.keep:
-        print(save("kubernetes", {"load": began, "runs": found}))
+        runs = {w: [{n: None if math.isinf(v) else v for n, v in r.items()} for r in found[w]] for w in ways}
+        save("kubernetes", {"load": began, "runs": runs})
         write_section("kubernetes", text)
 
 
-def measured(lab: KubernetesLab, image: str, way: str, number: int) -> float:
-    """Run one way in a new namespace. Returns the seconds from its first command until the cluster is formed."""
-    space = f"{way.split()[0]}-{number}"
-    with tempfile.TemporaryDirectory() as directory, pods_of(lab, Path(directory), image, space) as pods:
-        start = start_ours if way == OURS else start_by_hand
-        seconds = formed(pods, start)
-    lab.kubectl("wait", "--for=delete", f"namespace/{space}", "--timeout=120s", timeout=130)
-    return seconds
+def cell(runs: list[dict[str, float]], name: str) -> str:
+    """One figure of all runs of one way."""
+    if name not in runs[0]:
+        return ""
+    spread = Spread.of(run[name] for run in runs)
+    return f"not within {LIMIT:.0f} s" if math.isinf(spread.least) else spread.text(2 if name.endswith(", s") else 0)
 
 
-def start_ours(pods: Pods) -> subprocess.Popen[str]:
-    """Start a deploy with shardwright, which is one command."""
-    pods.write(("{password: {env: SHARDWRIGHT_PASSWORD}}", "{open: true}"))
-    return pods.start("deploy")
+def ours(pods: Pods) -> Figures:
+    """All figures of one cluster that shardwright deploys."""
+    pods.write(OPEN)
+    yield FORMED, until_formed(pods, lambda: pods.start("deploy"))
+    yield "deploy with nothing to change, s", deploy(pods)
+    pods.write(OPEN, ("settings: {", 'settings: {databases: "8", '))
+    yield from noticed("rolling restart", pods.address(), lambda: deploy(pods))
+    yield from noticed("drain of each node", pods.address(), pods.drain_each_node)
+    deploy(pods)
+    with writing(6379, None, pods.address()) as told:
+        time.sleep(1)
+    yield DELETED, until_formed(pods, lambda: delete_all(pods))
+    yield "all pods deleted: writes lost", lost_writes(pods.address(), told.acknowledged, None)
+    deploy(pods)
+    yield "node killed: until its slots are served again, s", without_a_node(pods)
 
 
-def formed(pods: Pods, start: Callable[[Pods], subprocess.Popen[str]]) -> float:
-    """Start one of the ways, and wait until the cluster is formed. The commands must also succeed."""
+def by_hand(pods: Pods) -> Figures:
+    """The figures of one cluster that is made by hand."""
+    yield FORMED, until_formed(pods, lambda: start_by_hand(pods))
+    yield DELETED, until_formed(pods, lambda: delete_all(pods))
+
+
+def deploy(pods: Pods) -> float:
+    """Deploy. Returns the seconds that it took."""
     began = time.monotonic()
-    process = start(pods)
-    while not is_formed(pods):
-        if process.poll() or time.monotonic() - began > LIMIT:
-            process.kill()
-            raise BenchmarkError(f"no cluster after {time.monotonic() - began:.0f} s:\n{process.communicate()[0]}")
-        time.sleep(0.1)
-    seconds = time.monotonic() - began
+    code, said = pods.run("deploy")
+    if code:
+        raise BenchmarkError(said)
+    return time.monotonic() - began
+
+
+def delete_all(pods: Pods) -> subprocess.Popen[str]:
+    """Start to delete all pods."""
+    words = pods.lab.kubectl_command(f"--namespace={pods.space}", "delete", "pods", "--all", "--wait=false")
+    return subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
+
+
+def noticed(name: str, address: str, change: Callable[[], object]) -> Figures:
+    """What a client notices that writes during a change."""
+    with writing(6379, None, address) as told:
+        change()
+    yield f"{name}: longest time without a write, s", told.gap
+    yield f"{name}: failed calls", len(told.failed)
+    yield f"{name}: writes lost", lost_writes(address, told.acknowledged, None)
+
+
+def without_a_node(pods: Pods) -> float:
+    """Kill the node of a primary. Returns the seconds until the other servers have three primaries and serve all."""
+    nodes = pods.kubectl("get", "pods", "--output=jsonpath={.items[*].spec.nodeName}").split()
+    placed = [*zip(nodes, pods.clients(None), strict=True)]
+    node = max(node for node, client in placed if client.role()[0] == b"master")
+    others = [client for at, client in placed if at != node]
+    began = time.monotonic()
+    pods.lab.stop(node)
+    try:
+        while time.monotonic() - began < LIMIT:
+            states = {client.execute_command("CLUSTER INFO")["cluster_state"] for client in others}
+            if states == {"ok"} and sum(client.role()[0] == b"master" for client in others) == 3:
+                return time.monotonic() - began
+            time.sleep(0.05)
+        return math.inf
+    finally:
+        pods.lab.start(node)
+
+
+def until_formed(pods: Pods, start: Callable[[], subprocess.Popen[str]]) -> float:
+    """The seconds from the start of a command until six new pods are one cluster. Infinite after `LIMIT`."""
+    with new_addresses(pods) as addresses:
+        began = time.monotonic()
+        process = start()
+        while not is_formed(addresses) and not process.poll() and time.monotonic() - began < LIMIT:
+            time.sleep(0.05)
+        seconds = time.monotonic() - began
     said = process.communicate(timeout=LIMIT)[0]
     if process.returncode:
         raise BenchmarkError(said)
-    return seconds
+    return seconds if seconds < LIMIT else math.inf
 
 
-def is_formed(pods: Pods) -> bool:
+@contextmanager
+def new_addresses(pods: Pods) -> Iterator[set[str]]:
+    """Collect the addresses that pods get from now on. Polling with kubectl would take a core from the pods."""
+    old = {"", *pods.kubectl("get", "pods", "--output=jsonpath={.items[*].status.podIP}").split()}
+    words = (f"--namespace={pods.space}", "get", "pods", "--watch", r'--output=jsonpath={.status.podIP}{"\n"}')
+    found: set[str] = set()
+    with subprocess.Popen(pods.lab.kubectl_command(*words), stdout=subprocess.PIPE, text=True) as watch:
+
+        def collect() -> None:
+            for line in watch.stdout or ():
+                found.update({line.strip()} - old)
+
+        reader = threading.Thread(target=collect)
+        reader.start()
+        time.sleep(1)  # kubectl starts
+        try:
+            yield found
+        finally:
+            watch.kill()
+            reader.join()
+
+
+def is_formed(addresses: set[str]) -> bool:
     """Whether six servers are one cluster and serve all slots."""
-    addresses = pods.kubectl("get", "pods", "--output=jsonpath={.items[*].status.podIP}").split()
     if len(addresses) < 6:
         return False
     try:
-        judge = Judge([(address, 6379) for address in addresses], replicas=3)
-    except OSError:
-        return False
-    try:
-        return judge.formed()
+        with closing(Judge([(address, 6379) for address in [*addresses]], replicas=3)) as judge:
+            return judge.formed()
     except (OSError, KeyError):  # a server that is starting answers with an error
         return False
-    finally:
-        judge.close()
-
-
-def report(found: dict[str, list[float]], began: float) -> str:
-    """A table with one row for each way."""
-    ratio = Spread.of(theirs / ours for ours, theirs in zip(found[OURS], found[BY_HAND], strict=True))
-    rows = [[way, str(len(seconds)), Spread.of(seconds).text()] for way, seconds in found.items()]
-    text = table(["way", "runs", "until all slots are served, s"], rows)
-    return f"Load {began} at the start.\n\n{text}\n\nBy hand it takes {ratio.text()} times as long."
 
 
 if __name__ == "__main__":

@@ -6,15 +6,22 @@ The deploys may not read nodes, so they don't know the zones that `cluster.yml` 
 from __future__ import annotations
 
 import json
+import os
+import shutil
+import signal
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.environments import CANARY, NEXT
+from tests.kit.ansible_runs import BIN
+from tests.kit.environments import CANARY, NEXT, ROOT
 from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.lab.common import LabError
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, wait_for
+from tests.kit.sentinel_pods import SentinelPods, import_redis_7
 from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
@@ -154,3 +161,133 @@ def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:
         deploy(pods)
     assert (sizes(pods), unused(pods)) == ({(3, 6)}, ["4-0", "4-1"])
     wait_for(lambda: len(pods.uids()) == 6)
+
+
+@pytest.mark.long
+def test_replicas_come_and_go(pods: Pods) -> None:
+    with losing_no_write(pods) as failed:
+        deploy(pods, ("engine:", "replicas: 2\nengine:"))
+        assert sizes(pods) == {(3, 9)}
+        deploy(pods)
+    assert (sizes(pods), failed, {"1-2", "2-2", "3-2"} <= {*unused(pods)}) == ({(3, 6)}, [], True)
+    wait_for(lambda: len(pods.uids()) == 6)
+
+
+@pytest.mark.long
+def test_a_drain_takes_one_pod_at_a_time_and_no_write_fails(pods: Pods) -> None:
+    old = pods.uids()
+    with losing_no_write(pods) as failed:
+        pods.drain_each_node()
+        assert not old & pods.uids()
+        old, nodes = pods.uids(), pods.kubectl("get", "pods", "--output=jsonpath={.items[*].spec.nodeName}").split()
+        node = max(nodes, key=nodes.count)
+        pods.kubectl("label", "pods", "--all", "drained=all")
+        try:
+            with pytest.raises(LabError, match="disruption budget"):
+                pods.lab.kubectl("drain", node, "--delete-emptydir-data", "--pod-selector=drained=all", "--timeout=8s")
+        finally:
+            pods.lab.kubectl("uncordon", node)
+        pods.await_ready()
+    assert (failed, len(old - pods.uids())) == ([], 1)
+
+
+@pytest.mark.long
+def test_redis_7_becomes_valkey_under_a_writer_and_can_not_come_back(environment: Pods, tmp_path: Path) -> None:
+    with pods_of(environment.lab, tmp_path, environment.image, "upgrade") as pods:
+        older = ((pods.image, import_redis_7(pods)), ("engine: valkey", "engine: redis"))
+        deploy(pods, *older)
+        assert {client.info()["redis_version"][:4] for client in pods.clients()} == {"7.0."}
+        with losing_no_write(pods) as failed:
+            deploy(pods)
+        assert ({client.info()["server_name"] for client in pods.clients()}, failed) == ({"valkey"}, [])
+        before = pods.written()
+        pods.write(ZONES, *older)
+        code, said = pods.run("deploy")
+        assert (code, pods.written() == before) == (4, True), said
+
+
+@pytest.mark.long
+def test_pyinfra_finishes_what_kubectl_applied_and_ansible_changes_it(environment: Pods, tmp_path: Path) -> None:
+    def run(program: str, *words: str) -> str:
+        env = {**os.environ, "SHARDWRIGHT_PASSWORD": CANARY, "ANSIBLE_COLLECTIONS_PATH": str(ROOT), "LC_ALL": "C.UTF-8"}
+        done = subprocess.run([BIN / program, *words], cwd=tmp_path, env=env, input="", capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    with pods_of(environment.lab, tmp_path, environment.image, "other-tools") as pods:
+        assert pods.run("render", "--out", "manifests")[0] == 0
+        pods.kubectl("apply", "--filename", str(tmp_path / "manifests"))
+        shutil.copy(ROOT / "inventories/ha/inventory.py", tmp_path)
+        run("pyinfra", "-y", "inventory.py", str(ROOT / "deploy/cluster.py"))
+        assert (pods.whole(), sizes(pods)) == (True, {(3, 6)})
+        play = ("ansible-playbook", "shardwright.deploy.kubernetes", "-e", "shardwright_spec=cluster.yml")
+        assert "changed=0" in run(*play)
+        pods.write(("settings: {", "settings: {slowlog-max-len: 77, "))
+        assert "changed=1" in run(*play, "-e", '{"kubernetes_allow": ["takes-over-fields"]}')
+        assert [c.config_get("slowlog-max-len")["slowlog-max-len"] for c in pods.clients()] == ["77"] * 6
+
+
+def test_another_port_is_refused_and_so_is_a_removal_of_keys_that_are_only_in_memory(pods: Pods) -> None:
+    before = pods.written()
+    pods.write(ZONES, ("engine:", "port: 6380\nengine:"))
+    code, said = pods.run("deploy")
+    assert (code, "[pod-port-changed]" in said) == (4, True), said
+    pods.write(ZONES, ('save: ["3600 1"]', "save: []"))
+    code, said = pods.run("remove", "--data", "allow=stops-servers")
+    assert (code, "only in memory" in said) == (4, True), said
+    assert "delete PersistentVolumeClaim" in pods.run("remove", "--dry", "--data", "confirm_data=cache")[1]
+    assert pods.written() == before
+
+
+@pytest.mark.long
+def test_probes_notice_a_replica_without_a_copy_and_a_server_that_hangs(pods: Pods) -> None:
+    def probes() -> list[str]:
+        script = "for p in live ready; do sh /etc/shardwright/pod.sh $p </dev/null; echo $?; done\n"
+        return pods.shell(name, script).split()
+
+    clients = pods.clients()
+    replica = next(n for n, client in enumerate(clients) if client.role()[0] == b"slave")
+    name, primary = f"cache-shard-1-{replica}", clients[1 - replica]
+    assert probes() == ["0", "0"]
+    primary.execute_command("ACL", "SETUSER", "default", "-psync", "-sync")
+    try:
+        pods.kubectl("delete", "pod", name)
+        wait_for(pods.whole)
+        assert probes() == ["0", "1"]
+    finally:
+        primary.execute_command("ACL", "SETUSER", "default", "+@all")
+    pods.await_ready()
+    os.kill(server := SentinelPods(pods).pid(name), signal.SIGSTOP)
+    try:
+        assert probes() == ["1", "1"]
+    finally:
+        os.kill(server, signal.SIGCONT)
+
+
+@pytest.mark.long
+def test_a_removed_cluster_comes_back_with_fewer_shards_and_all_keys(environment: Pods, tmp_path: Path) -> None:
+    """The deploys connect to the servers directly."""
+    direct, keys = ("  storage:", "  access: direct\n  storage:"), {f"key{n}": str(n) for n in range(200)}
+    with pods_of(environment.lab, tmp_path, environment.image, "fewer") as pods:
+        deploy(pods, direct, ("engine:", "shards: 4\nengine:"))
+        with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
+            client.mset_nonatomic({**keys})
+        assert pods.run("remove", "--data", "allow=stops-servers")[0] == 0
+        deploy(pods, direct)
+        assert (sizes(pods), lost_writes(pods.address(), keys), unused(pods)) == ({(3, 6)}, 0, ["4-0", "4-1"])
+
+
+@pytest.mark.long
+def test_refused_objects_and_pods_without_a_place_are_named(environment: Pods, tmp_path: Path) -> None:
+    with pods_of(environment.lab, tmp_path, environment.image, "no-place") as pods:
+        pods.kubectl("create", "quota", "none", "--hard=services=0")
+        pods.kubectl("wait", "quota/none", "--for=jsonpath={.status.used.services}=0")
+        code, said = pods.run("deploy")
+        assert (code > 0, "exceeded quota: none" in said, pods.uids()) == (True, True, set()), said
+        pods.kubectl("delete", "quota", "none")
+        pods.write(("{size: 1Gi}", "{size: 1Gi, storageClassName: missing}"))
+        with pods.start("deploy") as process:
+            assert any('"missing" not found' in line for line in process.stdout or ())
+            process.kill()
+        code, said = pods.run("status")
+        assert (code > 0, "ProvisioningFailed" in said, "storageClassName" in said) == (True, True, True), said

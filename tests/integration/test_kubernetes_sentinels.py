@@ -19,7 +19,7 @@ from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.metrics import labels, scrape
 from tests.kit.pods import Pods, import_engine, pods_of
-from tests.kit.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, no_write_lost
+from tests.kit.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 
 from shardwright.spec.sidecars import EXPORTER, HAPROXY
 
@@ -264,12 +264,7 @@ def test_tls_with_a_new_password_and_a_new_certificate(empty: SentinelPods) -> N
 
 @pytest.mark.long
 def test_redis_7_hands_over_with_a_pause_and_becomes_valkey(empty: SentinelPods) -> None:
-    """Its image has dash, bash and getent, like the official ones."""
-    name, server = "docker.io/local/redis:7.0", "/usr/bin/redis-check-rdb"  # the same program as redis-server
-    if not Path(server).exists() or b"7.0." not in subprocess.check_output([server, "--version"]):
-        pytest.skip("redis-tools 7.0 is not installed")
-    tools = {f"/bin/{tool}": f"/usr/bin/{tool}" for tool in ("sh", "bash", "getent", "timeout")}
-    import_programs(empty.pods.lab, empty.pods.directory, name, {**tools, "/bin/redis-server": server})
+    name = import_redis_7(empty.pods)
     empty.pods.write(MODE, lines(EXPORTERS), (empty.pods.image, name), ("engine: valkey", "engine: redis"))
     empty.deploy()
     hands_over(empty)

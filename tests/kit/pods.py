@@ -104,17 +104,34 @@ class Pods:
         path = "--output=jsonpath={.items[*].metadata.uid}"
         return set(self.kubectl("get", "pods", "--selector=shardwright/shard", path).split())
 
-    def clients(self) -> list[redis.Redis]:
+    def clients(self, password: str | None = CANARY) -> list[redis.Redis]:
         """A client for each server, using the address of its Service."""
         found = json.loads(self.kubectl("get", "services", "--selector=shardwright/shard", "--output=json"))["items"]
         return [
-            redis.Redis(host=s["spec"]["clusterIP"], password=CANARY, socket_timeout=2, socket_connect_timeout=1)
+            redis.Redis(host=s["spec"]["clusterIP"], password=password, socket_timeout=2, socket_connect_timeout=1)
             for s in found
         ]
 
     def address(self) -> str:
         """The address of one server."""
         return str(self.clients()[0].connection_pool.connection_kwargs["host"])
+
+    def drain_each_node(self) -> None:
+        """Drain one node after the other. A pod whose volume is on its node waits for it, so pods go one at a time."""
+        for node in self.lab.nodes:
+            here = (f"--field-selector=spec.nodeName={node.name}", "--output=jsonpath={.items[*].metadata.name}")
+            for name in self.kubectl("get", "pods", *here).split():
+                self.await_ready()
+                self.kubectl("label", "pod", name, "drained=now")
+                try:
+                    self.lab.kubectl("drain", node.name, "--delete-emptydir-data", "--pod-selector=drained=now")
+                finally:
+                    self.lab.kubectl("uncordon", node.name)
+        self.await_ready()
+
+    def await_ready(self) -> None:
+        """Wait until all pods are ready, so that one may be evicted."""
+        self.kubectl("wait", "pdb/cache", "--for=jsonpath={.status.disruptionsAllowed}=1", "--timeout=55s")
 
     def whole(self) -> bool:
         """Whether every server reports that all slots are served."""

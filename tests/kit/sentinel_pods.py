@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import platform
 import socket
+import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
@@ -39,6 +41,16 @@ def import_programs(lab: KubernetesLab, directory: Path, name: str, paths: dict[
     made = image(platform.machine(), _with_parents(entries), {"Env": ["PATH=/bin"]})
     (directory / "programs.tar").write_bytes(made.archive(name))
     lab.import_image(directory / "programs.tar")
+
+
+def import_redis_7(pods: Pods) -> str:
+    """Import an image of Redis 7.0 with dash, bash and getent, like the official ones. Returns its name."""
+    name, server = "docker.io/local/redis:7.0", "/usr/bin/redis-check-rdb"  # the same program as redis-server
+    if not Path(server).exists() or b"7.0." not in subprocess.check_output([server, "--version"]):
+        pytest.skip("redis-tools 7.0 is not installed")
+    tools = {f"/bin/{tool}": f"/usr/bin/{tool}" for tool in ("sh", "bash", "getent", "timeout")}
+    import_programs(pods.lab, pods.directory, name, {**tools, "/bin/redis-server": server})
+    return name
 
 
 class SentinelPods:

@@ -16,12 +16,13 @@ from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
 from shardwright.model.run import Command, RunRecord
 from shardwright.model.seat import Seat
+from shardwright.spec.model import ClusterSpec
 
 
-def to_remove(environment: Environment) -> tuple[str, ...]:
+def to_remove(environment: Environment, *, with_data: bool) -> tuple[str, ...]:
     """Return what `remove` would delete; changes nothing."""
     with open_pods(environment, connects=False) as (_, platform):
-        return platform.objects()
+        return platform.objects(with_data=with_data)
 
 
 def remove(environment: Environment, *, confirmed: str | None, reports: Path, allow: Collection[str] = ()) -> RunRecord:
@@ -45,7 +46,7 @@ def remove(environment: Environment, *, confirmed: str | None, reports: Path, al
         try:
             with session.locked():
                 if confirmed is None:
-                    _require_consent(name, platform.running(), allow)
+                    _require_consent(environment.spec, platform.running(), allow)
                 platform.remove(with_data=confirmed is not None)
         except ShardwrightError as error:
             session.fail(error)
@@ -53,10 +54,13 @@ def remove(environment: Environment, *, confirmed: str | None, reports: Path, al
         return session.record(None)
 
 
-def _require_consent(cluster: str, running: Sequence[Seat], allow: Collection[str]) -> None:
+def _require_consent(spec: ClusterSpec, running: Sequence[Seat], allow: Collection[str]) -> None:
     if not running:
         return
     names = ", ".join(seat.name for seat in running)
-    text = f"{names} of the cluster {cluster} run and may serve clients: the removal would stop them"
+    text = f"{names} of the cluster {spec.name} run and may serve clients: the removal would stop them"
+    if not (spec.persistence.aof or spec.persistence.save):
+        hint = f"to delete them anyway: --data confirm_data={spec.name}"
+        raise PlanError("confirmation-differs", f"{text}, and their keys are only in memory", hint=hint)
     if refusal := missing_consent((Hazard("stops-servers", names, text),), allow, "the removal"):
         raise refusal

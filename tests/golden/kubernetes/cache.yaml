@@ -246,7 +246,7 @@ data:
     ask() { # sets `said`; a server whose password changed meanwhile refuses ours, and serves
         secret=
         [ ! -f "$passwords" ] || secret=$(login_of "$passwords")
-        talk localhost "$port" PING || true
+        talk localhost "$port" 'INFO replication' PING || true
     }
 
     case ${1-} in
@@ -263,8 +263,9 @@ data:
         ask
         printf '%s\n' "$said" | grep -q '^[-+]' || exit 1
         ;;
-    ready)
+    ready) # a drain takes the next pod when this one is ready, so a replica must have had a whole copy since its start
         ask
+        case $said in *master_link_down_since_seconds:-1*) exit 1 ;; esac
         printf '%s\n' "$said" | grep -q '^+PONG\|^-NOAUTH' || exit 1
         ;;
     esac

@@ -154,7 +154,7 @@ def test_the_configuration_keeps_appendonly_until_the_servers_are_switched() -> 
 
     with api_server() as there:
         clock, known, path = VirtualClock(), environment(), "/api/v1/namespaces/pods/configmaps/cache"
-        there.put(path, {"metadata": {"labels": OURS}, "data": {"server.conf": "appendonly no\n"}})
+        there.put(path, {"metadata": {"labels": OURS}, "data": {"server.conf": "port 6379\nappendonly no\n"}})
         there.put("/apis/storage.k8s.io/v1/storageclasses/kept", {"metadata": DEFAULT, "reclaimPolicy": "Retain"})
         for shard in (1, 2, 3):
             for pod in (0, 1):

@@ -11,6 +11,7 @@ from tests.kit.kubernetes.api_server import api_server
 from shardwright.errors import ShardwrightError
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait
+from shardwright.platforms.kubernetes.pods import PodState
 
 SPACE = "/api/v1/namespaces/pods"
 CREATING = {"waiting": {"reason": "ContainerCreating"}}
@@ -105,3 +106,9 @@ def test_a_pod_keeps_its_node_until_the_other_member_of_its_shard_has_a_volume()
         clock.after(6, schedule)
         PodWait(Api(there.login, "", clock), clock, "cache", lambda *_: None).until_running(["one-0", "one-1"])
         assert f"DELETE {SPACE}/pods/one-0" in there.asked
+
+
+def test_a_mirror_or_digest_that_a_webhook_added_is_no_other_image() -> None:
+    found = PodState("p", "u", "s", "n", True, False, "r", "mirror.example/hub/valkey/valkey:9.1@sha256:ab")
+    wanted = ("valkey/valkey:9.1", "valkey/valkey:9.1@sha256:ab", "valkey/valkey:9.1@sha256:cd", "valkey/valkey:9.2")
+    assert [found.has_image(image) for image in wanted] == [True, True, False, False]

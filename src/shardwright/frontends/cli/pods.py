@@ -76,7 +76,8 @@ def remove_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Seq
         allow = read_consents(given.get("allow", "").split(","))
         loaded = read_environment(find_file(environment))
     if dry:
-        click.echo("\n".join(f"would delete {name}" for name in to_remove(loaded)) or "There is nothing to remove.")
+        names = to_remove(loaded, with_data="confirm_data" in given)
+        click.echo("\n".join(f"would delete {name}" for name in names) or "There is nothing to remove.")
         sys.exit(0)
     reports = Path(given.get("reports", "reports"))
     record = remove(loaded, confirmed=given.get("confirm_data"), reports=reports, allow=allow)

@@ -79,6 +79,11 @@ class PodState:
     stopped: tuple[StoppedContainer, ...] = ()
     created: str = ""
 
+    def has_image(self, wanted: str) -> bool:
+        """Whether the pod was made with this image. Admission webhooks may have added a mirror or a digest."""
+        found = self.image.rpartition("/")[2]
+        return wanted.rpartition("/")[2] in (found, found.partition("@")[0])
+
 
 def pod_state(pod: Object) -> PodState:
     """Read a pod from its API object."""

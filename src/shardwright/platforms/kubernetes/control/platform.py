@@ -17,7 +17,7 @@ from shardwright.model.process import Process
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.api import Api, Object
 from shardwright.platforms.kubernetes.control.apply_manifests import CONSENT, ObjectChange, compare, rows_of, write
 from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca, refuse_other_encryption
 from shardwright.platforms.kubernetes.control.lease import LeaseLock
@@ -42,6 +42,7 @@ from shardwright.platforms.kubernetes.control.volumes import (
     refuse_other_mode,
     refuse_second_cluster,
     resized_claims,
+    used_claims,
 )
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods, selector
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
@@ -54,6 +55,7 @@ from shardwright.platforms.kubernetes.manifests import (
 )
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
+from shardwright.platforms.kubernetes.port_change import refuse_port_change
 from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.appendonly import appendonly_of
 from shardwright.server.host_drift import HostDrift
@@ -175,8 +177,10 @@ class KubernetesPlatform:
         self._progress = progress
         pods = read_pods(self.api, self.spec.name)
         if self.creates_pods:
-            self._bring()
-            pods = self._wait.until_running(self._pod_names)
+            members = self._bring()
+            returning = [f"{set_name(self.spec.name, shard)}-{n}" for shard in members for n in range(members[shard])]
+            removed = all(pod.leaving for pod in pods.values())
+            pods = self._wait.until_running(returning if removed else self._pod_names)
         elif not pods:
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
@@ -196,6 +200,7 @@ class KubernetesPlatform:
         if any(finding.code == "spare-in-cluster" for finding in report.findings):
             return
         self._write(m for m in wanted if m.kind == "StatefulSet")
+        self._written += label_unused(self.api, read_claims(self.api, self.spec), self._pod_names, add=True)
         self._written += delete_unused_scripts(self.api, self.spec)
         names = {(m.kind, m.name) for m in wanted}
         for kind in ("StatefulSet", "Service"):
@@ -203,7 +208,6 @@ class KubernetesPlatform:
                 name = found["metadata"]["name"]
                 if (kind, name) not in names and self.api.delete(kind, name):
                     self._written.append(f"delete {kind} {name}")
-        self._written += label_unused(self.api, read_claims(self.api, self.spec), self._pod_names, add=True)
 
     def remove(self, *, with_data: bool) -> None:
         """Delete all objects of the cluster. Deletes its volumes only if `with_data` is set.
@@ -266,8 +270,8 @@ class KubernetesPlatform:
 
         return PodWait(self.api, self.clock, self.spec.name, tell)
 
-    def _bring(self) -> None:
-        """Update the nodes and the objects. Keeps surplus pods, because they may still have data."""
+    def _bring(self) -> Mapping[str, int]:
+        """Update the nodes and the objects, unless any is refused. Returns the number of pods of each shard."""
         claims, pods = read_claims(self.api, self.spec), read_pods(self.api, self.spec.name)
         refuse_other_mode(self.spec, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
@@ -276,18 +280,20 @@ class KubernetesPlatform:
             refuse_second_cluster(self.api, self.spec, self.allowed)
         if any(f"data-{seat.name}" not in claims for seat in declared_seats(self.spec)):
             self._volumes = check_class(self.api, self.spec, self.allowed)
-        self._written += fence(self.api, pods, self.allowed)
-        self._written += self.prepare()
         self._remember_lines()
-        members = self._members()
+        members = self._members(claims)
         if members != wanted_members(self.spec):
             # `settle` writes these at the end. Check now whether that is allowed, before anything is written.
             wanted = self._manifests(wanted_members(self.spec))
             compare(self.api, (m for m in wanted if m.kind == "StatefulSet"), self.allowed)
         made = self._manifests(members, self._appendonly)
+        changes = compare(self.api, (*resized_claims(self.spec, claims), *made), self.allowed)
+        self._written += fence(self.api, pods, self.allowed)
+        self._written += self.prepare()
         self._written += label_unused(self.api, claims, self._pod_names, add=False)
-        self._write((*resized_claims(self.spec, claims), *made))
+        self._apply(changes)
         self._wait.until_observed()
+        return members
 
     def _manifests(self, members: Mapping[str, int], appendonly: str = "") -> tuple[Manifest, ...]:
         own = self._own_certificates
@@ -298,17 +304,17 @@ class KubernetesPlatform:
         """The certificate of the pods if shardwright made it, and so has to write the Secret."""
         return self.certificates if self.spec.tls is not None and not self.spec.tls.secret else None
 
-    def _members(self) -> dict[str, int]:
-        """The number of pods for each shard. Includes surplus pods that still exist, because they may have data."""
+    def _members(self, claims: Mapping[str, Object]) -> dict[str, int]:
+        """The number of pods for each shard. Includes surplus pods that were not emptied, because they may have data."""
         members, sets = wanted_members(self.spec), set()
         for found in self.api.objects("StatefulSet", selector(self.spec.name)):
             shard = found["metadata"]["labels"]["shardwright/shard"]
             if found["metadata"]["name"] == set_name(self.spec.name, shard):
                 members[shard] = max(found["spec"]["replicas"], members.get(shard, 0))
                 sets.add(shard)
-        for pod in read_pods(self.api, self.spec.name).values():
-            if pod.shard not in sets and not pod.leaving:  # a run ended while it replaced the StatefulSet
-                members[pod.shard] = max(int(pod.name.rpartition("-")[2]) + 1, members.get(pod.shard, 0))
+        for shard, ordinal in used_claims(claims):
+            if shard not in sets:  # the cluster was removed, or a run ended while it replaced the StatefulSet
+                members[shard] = max(ordinal + 1, members.get(shard, 0))
         return members
 
     def _wanted(self) -> tuple[Manifest, ...]:
@@ -326,6 +332,7 @@ class KubernetesPlatform:
         found = self.api.get("ConfigMap", self.spec.name) or {}
         before = (found.get("data") or {}).get("server.conf", "")
         refuse_other_encryption(before, public_configuration(self.spec, self.processes))
+        refuse_port_change(before, public_configuration(self.spec, self.processes))
         if self.certificates is not None:
             refuse_other_ca(self.api, self.spec.name, self.certificates)
         self._named = start_lines(before)
@@ -333,7 +340,9 @@ class KubernetesPlatform:
         self._appendonly = "" if appendonly_of(before) == wished else appendonly_of(before)
 
     def _write(self, wanted: Iterable[Manifest]) -> None:
-        changes = compare(self.api, wanted, self.allowed)
+        self._apply(compare(self.api, wanted, self.allowed))
+
+    def _apply(self, changes: Sequence[ObjectChange]) -> None:
         if changes:
             self._progress(ProgressEvent(Moment.STARTED, "objects", f"{len(changes)} to write"))
             write(self.api, self.clock, changes, self.allowed)

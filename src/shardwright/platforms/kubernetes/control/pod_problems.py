@@ -42,7 +42,7 @@ def pod_drift(api: Api, spec: ClusterSpec, failing: Iterable[Finding]) -> Iterat
     image, revisions = pods_of(spec).image, read_revisions(api, spec.name)
     hint = f"{_DEPLOY}  restarts it, if that is safe"
     for name, pod in read_pods(api, spec.name).items():
-        if pod.shard and pod.image != image:
+        if pod.shard and not pod.has_image(image):
             yield Drift("drift-restart", Truth.ENGINE, name, "image", image, pod.image, Fix.RESTART, hint)
         elif (newest := revisions.get(pod.shard, pod.revision)) != pod.revision:
             yield Drift("drift-restart", Truth.SERVICE, name, "pod template", newest, pod.revision, Fix.RESTART, hint)

@@ -58,11 +58,11 @@ class PodSupervisor:
         for pod in pods:
             if pod.name not in self._places.endpoints:
                 continue
-            old = revisions.get(pod.shard, pod.revision) != pod.revision and pod.image == self._image
+            old = revisions.get(pod.shard, pod.revision) != pod.revision and pod.has_image(self._image)
             lines = {**self._lines, "cluster-announce-ip": self._places.endpoints[pod.name].host}
             found[Seat(pod.name, pod.node)] = StartState(
                 pid=0,
-                replaced=pod.image != self._image,
+                replaced=not pod.has_image(self._image),
                 rewritten=True,
                 lines=lines,
                 named=frozenset((*lines, *self._named())),

@@ -91,6 +91,14 @@ def resized_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[
             yield larger_claim(name, size)
 
 
+def used_claims(claims: Mapping[str, Object]) -> Iterator[tuple[str, int]]:
+    """Shard and ordinal of each pod whose volume may have data."""
+    for name, claim in claims.items():
+        labels = claim["metadata"].get("labels") or {}
+        if claim["spec"].get("volumeName") and UNUSED not in labels and "shardwright/shard" in labels:
+            yield labels["shardwright/shard"], int(name.rpartition("-")[2])
+
+
 def label_unused(api: Api, claims: Mapping[str, Object], used: Collection[str], *, add: bool) -> Iterator[str]:
     """Remove the label `UNUSED` from the claims of the pods in `used`; with `add`, set it on all others.
 
