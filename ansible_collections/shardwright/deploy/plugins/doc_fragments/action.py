@@ -27,7 +27,7 @@ options:
     STAGES = r"""
 options:
   stages:
-    description: What to configure. The order of the choices always applies.
+    description: What to configure. Stages always run in the order listed here.
     type: list
     elements: str
     choices: [engine, mounts, ownership, files, kernel, services, identities]

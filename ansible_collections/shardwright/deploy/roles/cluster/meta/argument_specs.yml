@@ -11,7 +11,7 @@ argument_specs:
         type: path
         required: true
       cluster_allow:
-        description: Hazards that you allow, by name. The error that asks for one gives its name.
+        description: Hazards that you allow, by name. The error message tells you the name.
         type: list
         elements: str
         default: []

@@ -6,7 +6,7 @@
     cache_valid_time: 86400
     policy_rc_d: 101
 
-- name: Speak only NFS 4.1 and 4.2, with numbers as owners
+- name: Allow only NFS 4.1 and 4.2, with numeric owners
   ansible.builtin.blockinfile:
     path: /etc/ganesha/ganesha.conf
     marker: "# {mark} shardwright"
@@ -25,8 +25,8 @@
     block: "{{ lookup('ansible.builtin.template', 'ganesha.conf.j2') }}"
   register: nfs_server_written
 
-# Never a restart: it would stop all clients for the grace period.
-- name: Start NFS-Ganesha, or let it read the exports again
+# Never restart: that would block all clients for the grace period.
+- name: Start NFS-Ganesha, or reload its exports
   ansible.builtin.systemd_service:
     name: nfs-ganesha
     state: reloaded
@@ -34,7 +34,7 @@
   changed_when: nfs_server_written is changed
   when: not ansible_check_mode
 
-# It goes on running if it can't export a directory. The reason is then in /var/log/ganesha/ganesha.log.
+# NFS-Ganesha keeps running if it can't export a directory. The reason is then in /var/log/ganesha/ganesha.log.
 - name: Wait up to a minute until NFS-Ganesha has all exports
   ansible.builtin.command: >-
     dbus-send --system --print-reply --dest=org.ganesha.nfsd

@@ -6,7 +6,7 @@
                 spec=nfs_server_spec, backup_clients=nfs_server_backup_clients) }}
 
 # The user id of the servers is not known before their first deploy, and root on a host is nobody here.
-- name: Make missing directories, in which the servers' user can make its own
+- name: Create missing directories, writable for the servers' user
   ansible.builtin.command:
     argv: [install, -d, -m, "1777", "{{ item }}"]
     creates: "{{ item }}"
