@@ -199,7 +199,7 @@ class _OwnCa:
         if not is_encrypted(self._text()):
             hint = f"openssl pkey -aes256 -in {self.key} -out {self.key}.new && mv {self.key}.new {self.key}"
             raise self._error("a key that is not encrypted", hint)
-        return self.issuer.certificate  # a wrong password shows now, and not at the next renewal
+        return self.issuer.certificate  # detect a wrong password now, not at the next renewal
 
     def _make(self, cluster: str) -> None:
         """Write both files. Continues where a killed run stopped, and never replaces a key."""

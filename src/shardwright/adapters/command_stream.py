@@ -16,7 +16,7 @@ MOST_BYTES = 16 << 20
 
 
 class CommandStream:
-    """A stream that `connect` opens when it is needed. Methods raise `OSError` if it breaks, or the time is over."""
+    """A stream that `connect` opens when it is needed. Methods raise `OSError` if it breaks, or times out."""
 
     def __init__(self, connect: Callable[[], socket.socket]) -> None:
         self._connect = connect

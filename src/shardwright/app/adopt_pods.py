@@ -32,7 +32,7 @@ from shardwright.spec.adopted_text import adopted_pods_text
 from shardwright.spec.scaffold import refuse_existing, write_pair
 
 _ABOUT_HOSTS = ("adopt-hosts-not-managed", "adopt-members-together", "adopt-slots-uneven")
-"""Findings that mean nothing for a cluster whose data moves to new pods."""
+"""Findings that do not apply to a cluster whose data moves to new pods."""
 
 
 def adopt_pods(
@@ -138,6 +138,6 @@ def _told(adopted: AdoptedSpec, files: Sequence[Path]) -> list[str]:
         *(f"wrote {file}" for file in files),
         f"{spec.name}: {count(spec.shards, 'shard')} with {count(spec.replicas, 'replica')} each, "
         f"{spec.engine.product.value} {spec.engine.version}",
-        "the first deploy makes new pods, and moves all data to them while clients go on",
+        "the first deploy makes new pods, and moves all data to them while clients keep working",
         f"next: shardwright deploy {files[0].parent} --data allow=moves-most-slots",
     ]

@@ -86,7 +86,7 @@ def _refuse(state: State) -> None:
 
 
 def _hosts(state: State) -> tuple[HostSpec, ...]:
-    """One host for each address. Servers with a Sentinel come first, because the first ones of a spec get one."""
+    """One host for each address. Servers with a Sentinel come first, because a spec puts Sentinels on its first servers."""
     watching = {(view.at[0], view.at[1] - PORT_DISTANCE) for view in state.sentinels.values()}
     ports: dict[str, list[int]] = {}
     for address, port in sorted((view.at for view in state.servers.values()), key=lambda at: at not in watching):

@@ -39,7 +39,7 @@ SETTLE_SECONDS, PAUSE = 60.0, 0.5
 
 @dataclass(frozen=True, slots=True)
 class BackupOptions:
-    """What the user asks of a backup.
+    """The options of a backup.
 
     Attributes:
         directory: gets the folder of the set; created if it is missing.
@@ -77,7 +77,7 @@ def plan_backup(session: Session, transport: Transport) -> BackupPlan:
     shards = session.mode.settled_shards(transport)
     if name := unfinished_restore(shards, transport):
         text = f"the cluster holds only a part of the backup {name}"
-        raise PlanError("restore-unfinished", text, hint="run that restore again to its end, then back up")
+        raise PlanError("restore-unfinished", text, hint="finish that restore first, then back up")
     loads = read_loads(transport, members(shards))
     memory = free_memory(session, loads)
     return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in shards), shards)
@@ -120,7 +120,7 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
 
 
 def _ship(folder: Path, backup: BackupSet, remote: str, context: RunContext) -> None:
-    phase = f"copy with {remote.partition(':')[0]}"  # the rest may have a password
+    phase = f"copy with {remote.partition(':')[0]}"  # the rest of `remote` may contain a password
     context.progress(ProgressEvent(Moment.STARTED, phase))
     try:
         programs.copy_set(folder, remote, MANIFEST, backup.size)

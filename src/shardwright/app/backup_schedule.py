@@ -26,7 +26,7 @@ _TIMES = {
     Period.DAILY: ("*-*-* {0:02}:{1:02}:00 UTC", "{1} {0} * * *"),
     Period.WEEKLY: ("Sun *-*-* {0:02}:{1:02}:00 UTC", "{1} {0} * * 0"),
 }
-"""For systemd and for cron, with places for hour and minute."""
+"""For systemd and for cron, with placeholders for hour and minute."""
 
 
 def schedule_of(environment: Environment) -> BackupSchedule:

@@ -1,4 +1,4 @@
-"""What backups and restores share: the lock, connections, the servers' memory, and the note of a restore."""
+"""What backups and restores share: the lock, connections, the servers' memory, and the restore marker."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def members(shards: Sequence[ShardState]) -> list[Seat]:
 
 
 def free_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> Mapping[Seat, int]:
-    """Return the bytes that each server's host has available, or its pod's limit leaves. Leaves out unknown ones."""
+    """Return the free bytes on each server's host, or within its pod's limit. Omits unknown values."""
     pods, supervisor = session.environment.spec.kubernetes, session.platform.supervisor
     if pods is not None:
         return {seat: max(0, pods.memory - load.memory) for seat, load in loads.items() if pods.memory}
@@ -58,7 +58,7 @@ def free_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> Mapping[S
 
 
 def note_keeper(shards: Sequence[ShardState]) -> Seat:
-    """Return the primary that keeps the note that a restore has begun."""
+    """Return the primary that keeps the restore marker."""
     return next(shard.primary for shard in shards if slot_of(RESTORING.encode()) in shard.slots)
 
 

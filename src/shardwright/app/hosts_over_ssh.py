@@ -147,7 +147,7 @@ def require_hosts(environment: Environment) -> None:
 
 
 def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple[Finding, ...]], ...]:
-    """Measure the directories for data and backups on all hosts: each with what is wrong there for its use.
+    """Measure the directories for data and backups on all hosts. Return each with its problems.
 
     Raises:
         PlanError: ``not-on-hosts``.

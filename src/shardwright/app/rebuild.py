@@ -100,7 +100,7 @@ def is_complete(session: Session, inspections: Collection[HostInspection]) -> bo
 
 
 def require_opening(session: Session, found: str) -> None:
-    """Refuse a deployment that exists, as `found` says, unless it still has the password of this closed session.
+    """Refuse an existing deployment, described by `found`, unless it still has the temporary restore password.
 
     Raises:
         PlanError: ``restore-not-empty``.
@@ -129,7 +129,7 @@ def _accepts(transport: Transport, seats: Iterable[Seat], login: Login | None) -
 def is_restored(session: Session, transport: Transport) -> bool:
     """Return whether every shard has keys, and no restore into the cluster was interrupted.
 
-    A shard without keys may have lost them in a crash, and with them the note that a restore has begun.
+    A shard without keys may have lost them in a crash, and with them the restore marker.
     """
     shards = session.mode.settled_shards(transport)
     if unfinished_restore(shards, transport):
@@ -139,7 +139,7 @@ def is_restored(session: Session, transport: Transport) -> bool:
 
 
 def fill(session: Session, rebuild: Rebuild) -> None:
-    """Form the closed cluster, and restore the backup into it, unless an earlier run has completed that.
+    """Form the cluster without clients, and restore the backup into it, unless an earlier run has completed that.
 
     The run must hold the cluster's lock.
 

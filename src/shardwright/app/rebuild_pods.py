@@ -26,7 +26,7 @@ def rebuild_pods(rebuild: Rebuild, options: Options, progress: Progresses) -> Do
 
 
 def fill_pods(rebuild: Rebuild, options: Options, progress: Progresses) -> None:
-    """Start closed pods, and restore the backup into them. A deploy of `rebuild.opening` must follow.
+    """Start pods that refuse clients, and restore the backup into them. A deploy of `rebuild.opening` must follow.
 
     Raises:
         ShardwrightError: the cluster has volumes of its own, or see `fill`. The run is recorded.

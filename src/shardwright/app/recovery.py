@@ -1,6 +1,6 @@
 """Reads what the directory of scheduled backups says about a recovery, and records drills there.
 
-A drill's result lies beside the backups, not only in the ledger: `verify` often runs with another reports directory.
+A drill's result is stored with the backups, not only in the ledger: `verify` often runs with another reports directory.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from shardwright.storage.control.backup_directory import list_sets, writing
 from shardwright.storage.recovery import DrillRecord, RecoveryState
 
 SECONDS = 20.0
-"""Limit for reading the directory. On a hard NFS mount, a read waits as long as the file server is away."""
+"""Limit for reading the directory. On a hard NFS mount, a read waits as long as the file server is down."""
 
 
 def recovery_findings(cluster: str, schedule: BackupSchedule) -> tuple[Finding, ...]:

@@ -82,7 +82,7 @@ def _give_up_lost_data(session: Session, access: HostAccess, hosts: Sequence[Hos
     _require_seen(hosts)
     lost = [(host, dict(lost_directories(*host.blueprint_and_state))) for host in hosts]
     hazards = [hazard for _, found in lost for hazard in found]
-    if refusal := missing_consent(hazards, session.options.allow, "going on with an export that has lost its data"):
+    if refusal := missing_consent(hazards, session.options.allow, "continuing with an export that has lost its data"):
         raise refusal
     for host, found in lost:
         if found:

@@ -118,7 +118,7 @@ def _require_memory(
 
 
 def restore(session: Session, source: SetReader, server: Path | None = None) -> RestorePlan:
-    """Write a set into a running cluster, or continue to. For `server`, see `local_engine`.
+    """Start or resume the restore of a set into a running cluster. For `server`, see `local_engine`.
 
     Raises:
         ShardwrightError: see `plan_restore` and `write_backup`.
@@ -164,17 +164,17 @@ def write_backup(
     if changed := _primaries(session.mode.settled_shards(transport), transport).items() - before.items():
         raise failed(f"{min(changed)[0]} has restarted, taken over, or evicted keys during the restore")
     ask(transport, keeper, END_RESTORE)
-    _save([step for step in plan.saves if step.node == keeper], plan.backup, context)  # only now, so without the note
+    _save([step for step in plan.saves if step.node == keeper], plan.backup, context)  # last, to omit the marker
 
 
 def _primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, tuple[str, int]]:
-    """Return what changes if a primary loses keys. Counts don't show that for keys with a time to live."""
+    """Return values that change when a primary loses keys. Key counts can't show that, because keys also expire."""
     infos = {str(shard.primary): read_info(transport, shard.primary) for shard in shards}
     return {name: (info.get("run_id", ""), number(info, "evicted_keys")) for name, info in infos.items()}
 
 
 def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
-    """Write the keys of a single shard that the cluster lacks. Clients may go on: keys that exist stay as they are.
+    """Write the keys of a single shard that the cluster lacks. Existing keys are kept, so clients can keep working.
 
     Args:
         session: the run's session.

@@ -50,7 +50,7 @@ CONNECT_SECONDS = 15.0
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What the user asks of a run, in addition to the spec.
+    """The options of a run, in addition to the spec.
 
     Attributes:
         allow: names of allowed hazards.
@@ -61,7 +61,7 @@ class Options:
         saved_plan: a saved plan that this run carries out.
         reports: directory of the records, on the control machine.
         identity: the private key that decrypts backups.
-        signers: the keys of which one must have signed a backup; None: backups need no signature.
+        signers: the keys that are trusted to sign backups; None: backups need no signature.
     """
 
     allow: tuple[str, ...] = ()

@@ -30,9 +30,9 @@ def verify(session: Session) -> Done:
 
 
 def _half_restored(session: Session, context: RunContext) -> tuple[Finding, ...]:
-    """Return an error if a server has the note that a restore has begun."""
+    """Return an error if a server has the restore marker."""
     asked = dict.fromkeys(session.mode.servers.nodes, (("EXISTS", RESTORING),))
     if not any(not isinstance(a, Silence) and a[0] == 1 for a in context.transport.ask(asked, timeout=2.0).values()):
         return ()
-    text, hint = "a restore has begun and not ended, so keys are missing", "run the same restore again: it continues"
+    text, hint = "a restore has not finished, so keys are missing", "run the same restore again: it continues"
     return (Finding("restore-unfinished", Severity.ERROR, session.environment.spec.name, text, hint),)

@@ -128,7 +128,9 @@ class VersionRange:
             new = Version(start.major, start.minor, start.patch, 0) if sign == "<" else end
             high = new if high is None else min(high, new, key=Version._key)
         if high is not None and low >= high:
-            raise _error("version-range-empty", self.text, "a range that has versions in it", "swap the bounds")
+            raise _error(
+                "version-range-empty", self.text, "a range that matches at least one version", "swap the bounds"
+            )
         return VersionRange(low, high, self.text)
 
     def __str__(self) -> str:

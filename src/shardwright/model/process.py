@@ -81,7 +81,7 @@ class Process:
             each start adds these lines of the previous copy. So a later deploy neither undoes them nor reports them as
             drift.
         sidecar: whether it only accompanies the servers, as an exporter does. It has no data, and a deploy restarts it
-            whenever its files differ. Its first file is a shell script that becomes the program.
+            whenever its files differ. Its first file is a shell script that execs the program.
     """
 
     name: str

@@ -52,7 +52,7 @@ def no_progress(event: ProgressEvent) -> None:
 
 
 def spaced(progress: Progress, now: Callable[[], float], seconds: float = 2.0) -> Progress:
-    """Passes on one event in so many `seconds` of the clock `now`, and drops the others."""
+    """Forwards at most one event every `seconds`, by the clock `now`, and drops the others."""
     last = now()
 
     def tell(event: ProgressEvent) -> None:

@@ -28,5 +28,5 @@ class ShardState:
 
     @property
     def ownership(self) -> str:
-        """A text that each failover and each slot move changes."""
+        """A string that changes with every failover and slot move."""
         return f"{self.name} {self.primary} {self.epoch} {self.slots}"

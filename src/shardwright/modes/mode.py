@@ -51,7 +51,7 @@ class RunResult(Protocol):
 
 
 class PlanPreview(Protocol):
-    """A plan that is only shown, with its price and the facts behind it."""
+    """A plan that is only shown, with its cost and the facts behind it."""
 
     @property
     def made(self) -> Plan:

@@ -38,7 +38,7 @@ def outlive_readers() -> None:
 def _open_closed() -> None:
     """Opens /dev/null as stdin, stdout and stderr if the caller closed them: ``>&-``.
 
-    Programs that this process becomes or starts need them, too. And the next file would get their number.
+    Programs that this process runs need them, too. Otherwise the next opened file would get their descriptor.
     """
     for number in range(3):
         try:

@@ -76,7 +76,7 @@ def packed_restores(rows: Iterable[tuple[bytes, bytes, bytes]], *, replace: bool
 
 
 def try_value(value: bytes) -> Command:
-    """Make the server that keeps `RESTORING` read a value of DUMP. It has expired, so the server does not keep it."""
+    """Test whether the server with `RESTORING` can read a DUMP payload. The key has expired, so it is not stored."""
     return ("RESTORE", f"{{{RESTORING}}}:trial", 1, value, "ABSTTL")
 
 

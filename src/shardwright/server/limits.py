@@ -8,7 +8,7 @@ from shardwright.model.option_words import ENVIRONMENT
 
 MAXCLIENTS = "maxclients"
 DISK_HINT = (
-    "make room or repair the disk there (df -h, dmesg), or, where its log says that it can't fork, memory: sysctl "
+    "make room or repair the disk there (df -h, dmesg), or, if its log says that it can't fork, run sysctl "
     "vm.overcommit_memory=1; then on that node: BGSAVE, and BGREWRITEAOF if it keeps an append-only file; don't restart "
     "it before: what it has in memory is not on its disk. If its log says 'Stale file handle': "
     f"shardwright storage remount {ENVIRONMENT}"

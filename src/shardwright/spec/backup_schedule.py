@@ -1,4 +1,4 @@
-"""The section `backup` as a value. It has words for periods, because systemd and cron write times differently."""
+"""The section `backup` as a value. Periods are keywords, because systemd and cron write times differently."""
 
 from __future__ import annotations
 

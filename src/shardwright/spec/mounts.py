@@ -34,5 +34,5 @@ def nfs_options(version: str, given: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _subject(option: str) -> str:
-    """What an option is about, so that ``noexec`` and ``exec`` are about the same."""
+    """The base name of an option: the same for ``noexec`` and ``exec``."""
     return option.partition("=")[0].removeprefix("no").replace("relatime", "atime")

@@ -240,7 +240,7 @@ class ExporterSection(SidecarSection):
 
 
 class HaproxySection(SidecarSection):
-    """The proxies that lead clients to the primary."""
+    """The proxies that route clients to the primary."""
 
     listen: Annotated[str, AfterValidator(word(Listen))] = Field(default="host", description="loopback or host")
     port_offset: Annotated[int, _between(1, 64_511, "sidecar-port-out-of-range", "an offset")] = Field(

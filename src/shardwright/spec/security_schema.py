@@ -20,7 +20,7 @@ HostPath = Annotated[str, AfterValidator(names.host_path)]
 
 
 def _yes_no(value: Any) -> Any:
-    """Turns a truth value back into the word ``yes`` or ``no``."""
+    """Turns a boolean back into the word ``yes`` or ``no``."""
     return ("no", "yes")[value] if isinstance(value, bool) else value
 
 

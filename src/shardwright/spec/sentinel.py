@@ -130,7 +130,7 @@ def _pods(draft: Draft, section: SentinelSection) -> None:
     if section.count < pods:
         found, hint = f"{pods} pods and {section.count} Sentinels", "write  replicas: 2  or 4, and no sentinel.count"
         draft.refuse("sentinels-unlike-pods", ("replicas",), found, "an odd number of pods, each with a Sentinel", hint)
-    if not kube.namespace and not kube.nodes and not draft.given("tls"):  # these ask for it themselves
+    if not kube.namespace and not kube.nodes and not draft.given("tls"):  # nodes and tls have their own check
         hint = "add  namespace: default;  Sentinels name the Services with their namespace"
         draft.refuse("field-missing", ("kubernetes", "namespace"), "nothing", "the namespace of the pods", hint)
     if kube.adopt:

@@ -44,7 +44,7 @@ def _image(draft: Draft, name: str, section: SidecarSection) -> None:
     """Checks that pods have an image for the sidecar, and hosts have none."""
     if not draft.on_kubernetes:
         if section.image:
-            hint = "on hosts, write its path as program"
+            hint = "on hosts, set program to its path"
             draft.refuse("platform-unlike", (name, "image"), "platform: hosts", "platform: kubernetes", hint, key=True)
         return
     if not section.image:
@@ -91,7 +91,7 @@ def _ports(draft: Draft, host: HostSection, given: dict[str, SidecarSection]) ->
 
 
 def _other_ports(draft: Draft, host: HostSection) -> Iterator[tuple[int, str]]:
-    """The ports beside those for clients, and what each is for."""
+    """The ports other than client ports, and what each is for."""
     tls, sentinel = draft.get("tls", TlsSection), draft.get("sentinel", SentinelSection)
     for number, port in enumerate(ports_of(draft, host)):
         if not draft.with_sentinels:

@@ -13,7 +13,7 @@ IMAGES = {
     "exporter": ("oliver006/redis_exporter:alpine", "/redis_exporter"),
     "haproxy": ("haproxy:lts", "/usr/local/sbin/haproxy"),
 }
-"""The official image of each program that has a shell, and the program's path in it."""
+"""For each program: an official image that includes a shell, and the program's path in it."""
 
 
 class Listen(StrEnum):

@@ -1,4 +1,4 @@
-"""Checks single values of `cluster.yml` that are no names: ports, versions, settings, snapshots, mount options.
+"""Checks single values of `cluster.yml` that are not names: ports, versions, settings, snapshots, mount options.
 
 Pure, like `names`. Each error says what was found and what is wanted.
 """
@@ -13,7 +13,7 @@ from shardwright.spec.names import quoted, refuse
 
 
 def port(number: int) -> int:
-    """A client port that needs no rights of root."""
+    """A client port that does not need root."""
     if not 1 <= number <= 65_535:
         raise refuse("port-out-of-range", f"{number}", "a TCP port from 1024 to 65535")
     if number < 1024:
@@ -41,7 +41,7 @@ def setting(value: object) -> str:
         raise refuse("setting-truth-value", found, 'the servers\' own "yes" or "no"', f'write "{word}", with quotes')
     if isinstance(value, list):
         raise refuse(
-            "setting-list", f"a list of {len(value)}", "one text", "several arguments go into one text, with blanks"
+            "setting-list", f"a list of {len(value)}", "one text", "write the arguments in one string, with spaces"
         )
     if not isinstance(value, str | int | float):
         raise refuse("setting-type", "a map" if isinstance(value, dict) else "nothing (null)", "text or a number")

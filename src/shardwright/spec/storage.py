@@ -134,7 +134,7 @@ def _storage(draft: Draft) -> None:
     own = getattr(draft.get("paths", PathsSection), "data", "")
     if data and own and not PurePosixPath(own).is_relative_to(data[0][1].path):
         wanted = f"a directory in {data[0][1].path}, the storage for data"
-        draft.refuse("storage-twice", ("paths", "data"), own, wanted, "take it out: the storage is the default")
+        draft.refuse("storage-twice", ("paths", "data"), own, wanted, "remove it: the storage is the default")
     for index, item in _items(draft, "storage"):
         _export(draft, ("storage", index), item)
         where = PurePosixPath(os.path.normpath(item.path))
@@ -193,7 +193,7 @@ def _apart(draft: Draft, section: PathsSection, named: list[tuple[str, PurePosix
 
 
 def _at(draft: Draft, section: PathsSection, name: str) -> Path:
-    """The place in the file that decides about a directory."""
+    """The field in the file that sets a directory."""
     if getattr(section, name):
         return ("paths", name)
     for index, item in _items(draft, "storage"):

@@ -37,10 +37,10 @@ def check(draft: Draft) -> None:
         hint = "write ca, cert and key: paths of files beside cluster.yml"
         draft.refuse("platform-unlike", ("tls", "secret"), "platform: hosts", "platform: kubernetes", hint, key=True)
     if draft.given("haproxy"):
-        hint = "take one of them out; clients that know Sentinels need no haproxy"
+        hint = "remove one of them; clients that know Sentinels need no haproxy"
         draft.refuse("not-yet", ("haproxy",), "haproxy and tls", "one of them, in this version", hint, key=True)
     if draft.with_sentinels and (section.port_offset or section.plain):
-        hint = "take port_offset and plain out: Sentinels know each server by one port"
+        hint = "remove port_offset and plain: Sentinels know each server by one port"
         draft.refuse("not-with-sentinels", ("tls",), "a second port", "one port with mode: sentinel", hint)
     elif section.plain and not section.port_offset:
         hint = "write  port_offset: 100  beside it: a server with port 7000 then has port 7100 for TLS"
@@ -68,7 +68,7 @@ def _check_options(draft: Draft, section: TlsSection) -> None:
         hint = "remove ca_key and ca_password: shardwright does not need the key of your CA"
         draft.refuse("tls-options", ("tls",), "your own certificates and a CA's key", "one of them", hint)
     elif section.ca_key and not is_given(section.ca_password) and not section.ca_key.startswith(("/", "~")):
-        hint = "add ca_password, or write an absolute path outside of the project: git would take the key"
+        hint = "add ca_password, or write an absolute path outside of the project: git could commit the key"
         draft.refuse("tls-options", ("tls", "ca_key"), "an unencrypted key in the project", "a protected one", hint)
     at = ("tls", "certificate_users")
     if section.certificate_users and section.auth_clients == AuthClients.NO:
@@ -85,7 +85,7 @@ def _check_pods(draft: Draft, section: TlsSection) -> None:
             wanted = "none with platform: kubernetes"
             draft.refuse("not-on-kubernetes", ("tls", name), name, wanted, hint, key=True)
     if draft.given("haproxy"):
-        hint = "take one of them out; clients that know Sentinels need no haproxy"
+        hint = "remove one of them; clients that know Sentinels need no haproxy"
         draft.refuse("not-yet", ("haproxy",), "haproxy and tls", "one of them on Kubernetes", hint, key=True)
     kubernetes = draft.get("kubernetes", KubernetesSection)
     if kubernetes is not None and kubernetes.adopt:

@@ -12,7 +12,7 @@ from shardwright.model.slots import ALL_SLOTS, SlotSet
 MANIFEST = "manifest.json"
 SIGNATURE, USERS, SPEC = f"{MANIFEST}.sig", "users.acl", "cluster.yml"
 ENCRYPTED = ".age"
-"""The end of the name of an encrypted file."""
+"""The suffix of an encrypted file."""
 FORMAT = 1
 """Increased when older versions can no longer read a set."""
 
@@ -56,7 +56,7 @@ def note_from_json(text: str) -> tuple[ShardSnapshot, str]:
     """Return the arguments of `note_to_json`.
 
     Raises:
-        ValueError: the text is no note.
+        ValueError: the text is not a note.
     """
     try:
         fields, basis = json.loads(text)

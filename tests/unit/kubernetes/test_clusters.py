@@ -242,7 +242,7 @@ def test_running_pods_keep_their_ca_also_if_cluster_yml_names_another_secret() -
         there.put(f"{SETS}/cache-shard-1", {"spec": {"template": {"spec": {"volumes": [volume]}}}})
         there.put("/api/v1/namespaces/pods/secrets/cache-tls", {"data": {"ca.crt": b64encode(b"ours").decode()}})
         refuse_other_ca(api, "cache", Certificates("ours", "", {}, ("", "")))
-        with pytest.raises(ShardwrightError, match="trust another CA than mine"):
+        with pytest.raises(ShardwrightError, match="trust a CA other than mine"):
             refuse_other_ca(api, "cache", Certificates("of mine", "mine", {}, ("", "")))
 
 

@@ -1,4 +1,4 @@
-"""The command line for systemd units, which know the Python of an installation, but not where its scripts are."""
+"""The command line for systemd units, which know the path of the interpreter, but not of its scripts."""
 
 from shardwright.frontends.cli import main
 

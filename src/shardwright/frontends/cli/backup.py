@@ -23,7 +23,7 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 _identity_option = click.option("--identity", type=FILE, help="Private key that decrypts the backup.")
 _signers_option = click.option("--signers", type=FILE, help="Refuse a backup that none of these ssh keys has signed.")
-_bandwidth_option = click.option("--bandwidth", metavar="SIZE", help="Limit for each second, such as 50mb.")
+_bandwidth_option = click.option("--bandwidth", metavar="SIZE", help="Bytes per second, such as 50mb.")
 _server_option = click.option(
     "--server",
     type=FILE,

@@ -40,7 +40,7 @@ ENGINES = click.Choice(["redis", "valkey", "bundled"])
 def init(directory: Path | None, force: bool, **given: Any) -> None:
     """Write a new environment NAME. The first one in a folder gets a project: deploy scripts, .gitignore, CI examples.
 
-    Without hosts, the cluster runs on this machine. Without any argument, on a terminal, it asks.
+    Without hosts, the cluster runs on this machine. Without arguments, it prompts on a terminal.
     """
     from shardwright.app.init import NewEnvironment
     from shardwright.app.init import init as begin

@@ -99,7 +99,7 @@ def read(
 
 
 def _directory(given: Mapping[str, object], name: str) -> Path:
-    """The directory of the backups, without which the script makes no sense."""
+    """The directory of the backups, which is required."""
     if (path := read_path(given, name)) is None:
         raise PlanError("option-refused", "the directory of the backups is missing", hint=f"--data {name}=DIRECTORY")
     return path

@@ -14,7 +14,7 @@ from shardwright.frontends.pyinfra.run_state import current_host, run_of
 
 @operation()
 def check_hosts() -> Commands:
-    """Stops if the hosts have data of their own. If only clients have to be let in, leaves the rest out."""
+    """Stops if the hosts have data of their own. Skips the restore if an earlier run completed it."""
     host, state = current_host()
     run = run_of(state)
     if host is not first_host(state, run):

@@ -108,7 +108,7 @@ class Run:
         return cls(environment, {h.name: HostResult(h) for h in environment.spec.hosts}, state)
 
     def use(self, environment: Environment) -> None:
-        """Goes on with another environment for the same hosts."""
+        """Continues with another environment for the same hosts."""
         self.environment = environment
         for name in ("access", "session"):
             vars(self).pop(name, None)

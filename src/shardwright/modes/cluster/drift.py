@@ -3,7 +3,7 @@
 This module does not contact hosts or servers. The caller passes in the differences on the hosts and the configuration
 files.
 
-A failover is no drift, nor are changes that a server writes itself (nodes.conf, lines that CONFIG REWRITE adds). A
+A failover is not drift, nor are changes that a server writes itself (nodes.conf, lines that CONFIG REWRITE adds). A
 setting that `cluster.yml` does not name is drift: someone changed it on the server, and the next restart loses it.
 """
 

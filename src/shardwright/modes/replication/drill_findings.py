@@ -1,6 +1,6 @@
 """Findings about a drill, for the report. Pure.
 
-Lost writes are reported, but are no error: replication is asynchronous. It is an error if the deployment does not
+Lost writes are reported, but are not errors: replication is asynchronous. It is an error if the deployment does not
 recover. All other results are information, not `OK`, because they are the purpose of a drill and should appear in the
 terminal.
 """

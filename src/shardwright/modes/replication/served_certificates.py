@@ -32,7 +32,7 @@ Served = Mapping[Seat, str]
 
 
 def outdated(wanted: Certificates, served: Served) -> tuple[Seat, ...]:
-    """Servers that present another certificate than `cluster.yml` has for their host."""
+    """Servers that do not present the certificate from `cluster.yml` for their host."""
     return tuple(
         seat for seat, pem in sorted(served.items()) if fingerprint(pem) != fingerprint(wanted.leaf(seat).certificate)
     )

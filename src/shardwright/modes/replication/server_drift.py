@@ -65,7 +65,7 @@ def drift_findings(topology: Wanted, rows: Sequence[Drift], hosts: HostDrift | N
                 "drift-hosts-not-compared",
                 Severity.INFO,
                 topology.name,
-                "files, kernel and services of the hosts were not compared: that needs the hosts",
+                "files, kernel and services of the hosts were not compared: that needs host access",
                 f"pyinfra -y {INVENTORY} deploy/drift.py",
             )
         )
@@ -99,7 +99,7 @@ def _declared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFi
         if found is None:
             hint = "this version may not have it: remove it from cluster.yml, or upgrade the servers"
             yield Drift(
-                "drift-setting", Truth.SERVER, node.name, name, value, "the server does not tell it", Fix.PERSON, hint
+                "drift-setting", Truth.SERVER, node.name, name, value, "not reported by the server", Fix.PERSON, hint
             )
             continue
         live = is_live(name, view.product, view.version)
@@ -124,7 +124,7 @@ def _undeclared(topology: Wanted, node: Seat, view: ObservedServer, file: Config
                 f"{ENVIRONMENT} {node.name} CONFIG SET {directive.name} {default or chr(34) * 2}",
             )
         else:
-            fix, hint = Fix.RESTART, "write it under settings to keep it; a start without it takes the default"
+            fix, hint = Fix.RESTART, "write it under settings to keep it; otherwise a restart resets it"
         yield Drift(
             "drift-setting-undeclared",
             Truth.SERVER,

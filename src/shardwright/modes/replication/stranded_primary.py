@@ -8,7 +8,7 @@ from shardwright.model.seat import Seat
 
 
 def stranded(seat: Seat, why: str = "it has no replica that is in sync and can write to its disk") -> Hazard:
-    """The hazard for this server. `why` says why nobody takes over."""
+    """The hazard for this server. `why` says why no replica takes over."""
     text = (
         f"{seat} would be killed without a failover, because {why}. Keys that are only in its memory would be lost; "
         f"copy them first: shardwright backup create {ENVIRONMENT} --to DIR"

@@ -137,7 +137,7 @@ def refuse_unknown_settings(changes: Iterable[Change]) -> None:
         names = sorted({name for change in lacking for name in change.unknown})
         more = f" and {count(len(lacking) - 1, 'more server')}" if lacking[1:] else ""
         text = f"tls in cluster.yml needs {' and '.join(names)}, which is unknown to {lacking[0].seat}{more}"
-        hint = "take the change of tls back, and deploy an engine that has this setting first"
+        hint = "undo the change to tls, and deploy an engine that has this setting first"
         raise PlanError("tls-unsupported", text, hint=hint)
 
 

@@ -54,7 +54,7 @@ def _refusing(shards: Iterable[Sequence[Seat]], told: Told) -> dict[Seat, tuple[
 
 def _refused(shards: Iterable[Sequence[Seat]], told: Told, unlike: Collection[Seat]) -> Iterator[Finding]:
     for seat in sorted(unlike):
-        message = f"{seat.name} would log in to a new primary with another password than the cluster's"
+        message = f"{seat.name} would log in to a new primary with a password other than the cluster's"
         hint = "CONFIG SET masterauth there to the cluster's password; the file has it already if the deploy wrote it"
         yield Finding("replication-password", Severity.ERROR, seat.name, message, hint)
     for seat, closed in _refusing(shards, told).items():
@@ -73,7 +73,7 @@ def _differing(told: Told) -> Iterator[Finding]:
         others = sorted(seat.name for seat, user in found.items() if user != usual)
         if others:
             message = f"the user {name} is not the same on {', '.join(others)} as on the other nodes"
-            hint = "compare ACL LIST; set the user alike on every node, since servers do not copy users to each other"
+            hint = "compare ACL LIST; set the same user on every node, since servers do not copy users to each other"
             yield Finding("users-differ", Severity.ERROR, ", ".join(others), message, hint)
 
 

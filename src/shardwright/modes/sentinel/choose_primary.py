@@ -1,4 +1,4 @@
-"""Which server is the primary, also if servers and Sentinels disagree; and what the others lose by copying it. Pure.
+"""Which server is the primary, even if servers and Sentinels disagree, and which writes the others would lose. Pure.
 
 Offsets are compared only within one replication stream. Where they prove nothing, the user decides.
 """
@@ -18,7 +18,7 @@ from shardwright.modes.sentinel.topology import Topology
 
 
 def choose_primary(topology: Topology, state: State) -> Seat:
-    """The primary that the Sentinels name. If they name none that is a primary, the servers show it.
+    """The primary that the Sentinels name. If they name no actual primary, the servers' state decides.
 
     The result is a replica if no primary has data: then the plan promotes it.
 
@@ -71,7 +71,7 @@ def discarded_writes(state: State, primary: Seat) -> Iterator[Hazard]:
 
 
 def _named(state: State, primaries: Sequence[Seat]) -> list[Seat]:
-    """Of `primaries`, those that Sentinels name after the latest failover; of these, those that most Sentinels name."""
+    """The `primaries` that Sentinels report for the latest failover. In a tie, those that most Sentinels report."""
     epochs = {
         seat: [w.epoch for w in state.watches.values() if w.primary == state.servers[seat].at] for seat in primaries
     }
@@ -86,7 +86,7 @@ def _refuse_foreign(state: State) -> None:
     running += [view.primary for view in state.servers.values() if view.primary and view.primary_link_up]
     foreign = [at for at in running if state.at(at) is None]
     if foreign and 2 * sum(state.at(watch.primary) is not None for watch in watches) <= len(watches):
-        text = f"the primary is {state.called(foreign[0])}, which is no server of cluster.yml"
+        text = f"the primary is {state.called(foreign[0])}, which is not a server in cluster.yml"
         hint = "put it back into cluster.yml; or stop these Sentinels, if they belong to another deployment"
         raise PlanError("primary-foreign", text, hint=hint)
 

@@ -21,7 +21,7 @@ from shardwright.spec.model import Security
 
 RELEASE_WRITES: Command = ("CLIENT", "UNPAUSE")
 REPORT_OFFSET: tuple[Command, ...] = (("REPLCONF", "GETACK", "*"), ("UNSUBSCRIBE", "a", "b"))
-"""Makes a replica tell its primary now how far it is. The first command has no reply; the second only supplies two."""
+"""Makes a replica report its offset now. GETACK has no reply, so UNSUBSCRIBE supplies two: one for each command."""
 SAVE_USERS: Command = ("SENTINEL", "FLUSHCONFIG")
 """An adopted Sentinel has no other file than the one that it writes itself."""
 PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-*"))

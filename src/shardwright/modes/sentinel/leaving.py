@@ -1,6 +1,6 @@
 """Takes the servers and Sentinels of hosts with `leaving: true` out of the deployment. Pure.
 
-They keep running, and no data is deleted. Once they take no part, the state leaves them out.
+They keep running, and no data is deleted. Once they are detached, the state omits them.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from shardwright.server.replies import (
 
 _UNKNOWN = "No such master"
 _GOOD = "min_slaves_good_slaves"
-"""The field of INFO with the replicas in step; absent if the primary needs none to accept writes."""
+"""The field of INFO that counts replicas in sync; absent if the primary needs none to accept writes."""
 _WATCHED = re.compile(r"master\d+")
 """Fields of INFO with one primary that a Sentinel watches: ``name=cache,status=ok,address=...``."""
 _WELL = frozenset({"master", "slave", "sentinel"})

@@ -1,4 +1,4 @@
-"""`proxies`: haproxy beside each server. It leads clients to the primary, so that they need not know Sentinels."""
+"""`proxies`: haproxy beside each server. It routes clients without Sentinel support to the primary."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
 
 
 def _resp(*words: str) -> str:
-    """A list of texts in the protocol of Redis, in hexadecimal: a command, or the reply to one."""
+    """A RESP array of strings, in hexadecimal: a command, or the reply to one."""
     parts = [f"*{len(words)}\r\n".encode()]
     parts += [b"$%d\r\n%b\r\n" % (len(word.encode()), word.encode()) for word in words]
     return b"".join(parts).hex()

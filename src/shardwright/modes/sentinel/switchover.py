@@ -38,7 +38,7 @@ def is_coordinated(view: SentinelView) -> bool:
 def leading_sentinel(topology: Topology, state: State) -> Seat:
     """The Sentinel that gets the failover command: if possible, one that can coordinate it.
 
-    It is the last one, because clients ask that last. In SENTINEL MASTERS, the leader of a failover lists the old
+    It is the last one, because clients ask it last. In SENTINEL MASTERS, the leader of a failover lists the old
     primary a second longer than the others.
     """
     return min(reversed(topology.sentinels), key=lambda seat: not is_coordinated(state.sentinels[seat]))

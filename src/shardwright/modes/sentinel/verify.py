@@ -70,12 +70,12 @@ def _agreement(topology: Topology, state: State) -> Iterator[Finding]:
                 Severity.ERROR,
                 str(seat),
                 text,
-                f"wait until the failover is over; if it stays so: {DEPLOY}",
+                f"wait until the failover is over; if it persists: {DEPLOY}",
             )
     said = {(watch.primary, watch.epoch) for watch in watches.values()}
     if len(said) > 1:
         each = "; ".join(f"{s} names {state.called(w.primary)}, epoch {w.epoch}" for s, w in watches.items())
-        hint = f"wait some seconds; if it stays so, check the network between them, and run: {DEPLOY}"
+        hint = f"wait some seconds; if it persists, check the network between them, and run: {DEPLOY}"
         yield Finding("sentinels-disagree", Severity.ERROR, name, each, hint)
     elif said and watches.keys() >= {*topology.sentinels}:
         ((primary, epoch),) = said
@@ -122,7 +122,7 @@ def _roles(topology: Topology, state: State) -> Iterator[Finding]:
     named = state.primary
     if named is None:
         if len(state.named) == 1 and not state.silences:
-            text = f"the Sentinels name {state.called(state.named[0])}, which is no server of cluster.yml"
+            text = f"the Sentinels name {state.called(state.named[0])}, which is not a server in cluster.yml"
             yield Finding("role-differs", Severity.ERROR, topology.primary_name, text, f"run: {DEPLOY}")
         return
     at, lost = state.servers[named].at, False

@@ -77,7 +77,7 @@ class MarkInstances:
 
 @dataclass(frozen=True, slots=True)
 class AcceptMove:
-    """Note in the marks of data directories that they were moved to another NFS export, or away from one."""
+    """Record in the marker files of data directories that they were moved to another NFS export, or away from one."""
 
     instances: tuple[Instance, ...]
 

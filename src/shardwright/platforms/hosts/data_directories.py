@@ -51,7 +51,7 @@ def instances_with_data(blueprint: Blueprint, state: HostState) -> tuple[Instanc
 
 
 def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
-    """A hazard for each data directory that is to be on another NFS export than before, or was moved."""
+    """A hazard for each data directory that will move, or has moved, to a different NFS export."""
     stopped = tuple(_stopped(blueprint, state))
     for mount in blueprint.mounts:
         here = [i.name for i in instances_on(mount, blueprint) if i in stopped]
@@ -71,7 +71,7 @@ def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
 
 
 def data_on_nfs(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
-    """A hazard for each NFS mount that is to get the data of servers for the first time."""
+    """A hazard for each NFS mount that will hold server data for the first time."""
     first: dict[str, list[str]] = {}
     new = [i for i in _stopped(blueprint, state) if i.endpoint.port not in state.adopted]
     for mount in blueprint.mounts:
@@ -139,7 +139,7 @@ def deleted_directory(who: str, instance: Instance, process: ProcessState) -> Pl
     return PlanError(
         "data-directory-deleted",
         f"{who}: the server on the port of {instance.name} (pid {process.pid}) runs, but its data directory "
-        f"{process.directory.removesuffix(DELETED)} was deleted: it ends as soon as it has to write there",
+        f"{process.directory.removesuffix(DELETED)} was deleted: it will exit at its next write there",
         hint=f"{COPY_FIRST}  then end it (kill -9 PID) and run the same command again",
     )
 

@@ -1,4 +1,4 @@
-"""The least that an NFS server must export for the mounts of `cluster.yml`: each directory to its own hosts. Pure."""
+"""The minimal exports of an NFS server for the mounts of `cluster.yml`: each directory to its own hosts. Pure."""
 
 from __future__ import annotations
 
@@ -50,6 +50,6 @@ def exports_of(spec: ClusterSpec, server: str, backup_clients: Sequence[str] = (
             export.insecure |= not mount.options or "noresvport" in mount.options
     if server not in found:
         text = f"{spec.name} mounts nothing from {server}; its NFS servers: {', '.join(found) or 'none'}"
-        hint = "set nfs_server_name to the server under storage in cluster.yml that this machine is"
+        hint = "set nfs_server_name to this machine's server value under storage in cluster.yml"
         raise PlanError("nfs-server-unknown", text, hint=hint)
     return tuple(found[server].values())

@@ -64,7 +64,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
 
 
 def blind_spot(host: HostSpec, blueprint: Blueprint, state: HostState) -> ShardwrightError | None:
-    """The error for a state that may lack data which the host has; None if the host was seen completely."""
+    """The error if the inspection may have missed data on the host; None if it was complete."""
     who = subject(host)
     if not state.complete:
         return _unseen(who, state)

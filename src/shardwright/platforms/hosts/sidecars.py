@@ -37,7 +37,7 @@ def program_refusals(who: str, blueprint: Blueprint, state: HostState) -> Iterat
     for program in missing_programs(blueprint, state):
         if program in PACKAGES and _installs(blueprint, state):
             continue
-        hint = "install it there, or write its path as program"
+        hint = "install it there, or set program to its path"
         if program in PACKAGES and state.family == "debian":
             name = PACKAGES[program]
             hint = f"systemctl mask {name}; apt-get install {name}  (its own service would listen on all addresses)"
@@ -82,7 +82,7 @@ def remove_sidecars(
         places = [f"{parent(server.config)}/{port}", f"{parent(parent(server.pidfile))}/{port}"]
         places += [f"{parent(server.log)}/{port}.log"] if server.log else []
         yield f"stop {service}", Remove(stop)
-        if port not in ports:  # else they are those of its successor
+        if port not in ports:  # otherwise the files belong to the sidecar that replaces it
             yield f"remove the files of {service}", Remove(("drop_sidecar", *places))
 
 
@@ -92,7 +92,7 @@ def _installs(blueprint: Blueprint, state: HostState) -> bool:
 
 
 def _outdated(one: Instance, blueprint: Blueprint, state: HostState) -> bool:
-    """Whether a sidecar runs with another configuration or program than it would start with now."""
+    """Whether a sidecar runs with an outdated configuration or program."""
     process = state.process(server_process(one, state, blueprint.manager))
     if process is not None and process.binary.endswith(" (deleted)"):
         return True

@@ -160,7 +160,7 @@ class HostState:
         server: path of that binary without symbolic links.
         bundle_current: target of the bundle's symbolic link; None if there is no link.
         nodes: state of each server's `nodes.conf`, by client port.
-        moved: by client port, where the mark of a data directory says that it lies, and where it lies now: directories
+        moved: by client port, where the mark of a data directory says that it is, and where it is now: directories
             of NFS servers as ``SERVER:/PATH``, or a local disk in words.
         clients: by instance, the client ports without and with TLS in its configuration on the host; 0 if it has none.
         stale: instances whose data directory or working directory has a stale NFS file handle.

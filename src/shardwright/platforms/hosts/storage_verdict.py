@@ -99,7 +99,7 @@ def judge(state: StorageState, fsync: str) -> Iterator[Finding]:
         yield from _nfs(state, where)
     limits = SLOW.get(fsync) if data else None
     if limits and state.sync is None and not state.faults:
-        text = f"{where}: how long synced writes take is unknown, because the host's dd does not print it"
+        text = f"{where}: the latency of synced writes is unknown, because the host's dd does not print it"
         yield Finding(
             "storage-not-timed", Severity.WARNING, state.host, text, "install coreutils there, and check again"
         )

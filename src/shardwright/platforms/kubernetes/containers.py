@@ -47,7 +47,7 @@ def service_name(kube: KubernetesSpec, pod: str) -> str:
 
 
 def sidecar_secret(cluster: str) -> str:
-    """The name of the Secret with the start scripts of exporters and proxies. They can't read that of the servers."""
+    """The name of the Secret with the start scripts of exporters and proxies. They can't read the servers' Secret."""
     return f"{cluster}-sidecars"
 
 

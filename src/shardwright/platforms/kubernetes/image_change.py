@@ -17,7 +17,7 @@ _NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
 
 
 def refuse_image_change(pods: Iterable[PodState], image: str) -> None:
-    """Check that `image` can replace those of the running pods. An upgrade that is not finished may be taken back.
+    """Check that `image` can replace those of the running pods. An upgrade that is not finished may be rolled back.
 
     Raises:
         PlanError: ``downgrades`` or ``upgrade-path``.

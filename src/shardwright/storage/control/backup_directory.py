@@ -15,7 +15,7 @@ from shardwright.model.backup import BackupSet
 from shardwright.storage.manifest import ENCRYPTED, MANIFEST, SIGNATURE, SPEC, USERS, from_json
 
 _RUN_ID = re.compile(r"-\d{8}T\d{6}Z-[0-9a-f]{4}$")
-"""The end of the name of each set."""
+"""The suffix of each set's name."""
 _FILES = (f".{MANIFEST}", SIGNATURE, ".*.done", *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)))
 
 
@@ -81,7 +81,7 @@ def delete_set(folder: Path) -> None:
     """Delete a set. Its manifest goes first, so a set that is half deleted is not listed as complete.
 
     Raises:
-        ApplyError: ``backup-not-deleted``: the folder is no backup, has other files, or is not yours.
+        ApplyError: ``backup-not-deleted``: the folder is not a backup, has other files, or is not yours.
     """
     if not _RUN_ID.search(folder.name):
         _require_set(folder)
@@ -97,12 +97,12 @@ def delete_set(folder: Path) -> None:
 
 
 def _require_set(folder: Path) -> None:
-    """Refuse a folder that no backup has made. Programs of other kinds have a manifest.json, too."""
+    """Refuse a folder that is not a backup. Other programs write a manifest.json, too."""
     try:
         read_set(folder)
     except PlanError as error:
         hint = f"see the backups there: shardwright backup list {folder.parent}"
-        text = f"{folder} is no backup, so it was not deleted"
+        text = f"{folder} is not a backup, so it was not deleted"
         raise ApplyError("backup-not-deleted", text, hint=hint) from error
 
 

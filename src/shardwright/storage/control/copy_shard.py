@@ -108,7 +108,7 @@ class ShardCopier:
                 raise _not_sent(step, str(error)) from error
 
     def _count(self, step: CopyShard, shard: ShardState, file: Path) -> tuple[int, ...]:
-        """Count the keys of each slot. A small machine can still make backups, and servers on it keep their memory."""
+        """Count the keys of each slot. Skipped if memory is short, so that small machines can still back up."""
         if step.memory > (available := available_memory()) / 2:
             text = f"it needs {size(step.memory)}, more than half of the {size(available)} that this machine has free"
             self.warn(f"{step.shard} was checked, but not loaded: {text}")

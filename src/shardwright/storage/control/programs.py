@@ -13,7 +13,7 @@ from shardwright.errors import ApplyError, PlanError
 from shardwright.server.replies import printable
 
 SECONDS, SLOWEST = 300.0, 1e5
-"""Time limit of a program: these seconds, plus the time that its data takes at so many bytes a second."""
+"""Time limit of a program: a fixed number of seconds, plus the time for its data at a minimum rate."""
 NAMESPACE = "shardwright-backup"
 """Part of each signature, so that one for another purpose does not count."""
 
@@ -48,7 +48,7 @@ def read_remote(remote: str) -> tuple[str, str]:
     """
     program, _, place = remote.partition(":")
     if program not in ("restic", "rclone") or (program == "rclone" and not place):
-        text = f"the place for the copy begins with {program!r}, wanted restic:REPOSITORY or rclone:REMOTE:PATH"
+        text = f"the copy destination begins with {program!r}, wanted restic:REPOSITORY or rclone:REMOTE:PATH"
         raise PlanError("backup-remote-unknown", text, hint="for example: --copy-to rclone:vault:redis")
     _require(program)
     return program, place
@@ -82,7 +82,9 @@ def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> 
         if not done.returncode:
             return done.stdout
         said = printable(" / ".join((done.stderr or done.stdout).decode("utf-8", "replace").splitlines()[-4:]), 600)
-    raise ApplyError("backup-program-failed", f"{program} failed: {said}", hint="fix what it names, and run again")
+    raise ApplyError(
+        "backup-program-failed", f"{program} failed: {said}", hint="fix the reported problem, and run again"
+    )
 
 
 def _require(program: str) -> None:

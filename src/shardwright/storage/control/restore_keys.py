@@ -27,7 +27,7 @@ AHEAD = 16 << 20
 """Bytes by which replicas may fall behind. A primary drops a replica that is too far behind."""
 REPLICA_SECONDS = 60
 SAMPLES, LARGEST_SAMPLE = 25, 64 << 10
-"""For each primary and snapshot: how many values of each encoding are compared later, and their most bytes."""
+"""For each primary and snapshot: how many values of each encoding are compared later, and their maximum size."""
 
 
 @dataclass
@@ -146,6 +146,6 @@ def restore_keys(
 
 
 def failed(text: str) -> ApplyError:
-    """Return the error for a restore that stops on its way."""
+    """Return the error for a restore that fails partway."""
     hint = f"fix that, and run the same command again to continue. To see the servers: shardwright status {ENVIRONMENT}"
     return ApplyError("restore-failed", text, hint=hint)

@@ -23,7 +23,7 @@ _READS: Mapping[str, Command] = {
     "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
     "stream": ("XRANGE", "-", "+"),
 }
-"""How to read a whole value of each type. DUMP does not do: it can differ for equal values."""
+"""How to read a whole value of each type. DUMP is unsuitable: it can differ for equal values."""
 SOON_MS = 600_000
 """Keys that expire within this time are not compared, because clocks differ."""
 
@@ -72,9 +72,9 @@ def _comparable(kind: str, value: Reply) -> object:
 def missing_data(
     writers: Sequence[KeyWriter], functions: Mapping[str, bytes], expiring: int, transport: Transport, *, exact: bool
 ) -> Iterator[str]:
-    """Yield a text for each primary that lacks keys or functions. The note that a restore has begun must still exist.
+    """Yield a text for each primary that lacks keys or functions. The restore marker must still exist.
 
-    With `exact`, a primary may have no other keys than it was sent. So it has none in slots that it does not own.
+    With `exact`, a primary may have only the keys that it was sent. So it has none in slots that it does not own.
     `expiring` is the number of keys with a time to live in the backup.
     """
     found = 0

@@ -87,7 +87,7 @@ def open_set(folder: Path, identity: Path | None, signers: Path | None, allowed:
         raise PlanError("backup-damaged", f"{folder} is damaged: {'; '.join(faults.values())}", hint=hint)
     reader = SetReader(folder, replace(backup, shards=whole), tuple(faults.values()), identity)
     for file in backup.files.keys() - faults.keys():
-        with reader.plain(file):  # small files show now whether the key fits
+        with reader.plain(file):  # test the key on small files first
             pass
     return reader
 
@@ -98,6 +98,6 @@ def _signed(folder: Path, signers: Path) -> BackupSet:
         programs.verify(text, folder / SIGNATURE, signers)
     except ApplyError as error:
         hint = f"find out who changed it, and use another backup: shardwright backup list {folder.parent}"
-        found = f"{folder} has no valid signature of a key in {signers}: {error.message}"
+        found = f"{folder} has no valid signature from a key in {signers}: {error.message}"
         raise PlanError("backup-unsigned", found, hint=hint) from error
     return from_json(text.decode())

@@ -1,4 +1,4 @@
-"""`SetWriter`: puts files into a backup set. Data that is to be encrypted never reaches the set's disk before that."""
+"""`SetWriter`: puts files into a backup set. With encryption, no plain data is written to the set's disk."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class SetWriter:
     group: str = ""
 
     def check(self) -> None:
-        """Try the keys and the group, so that a mistake shows before any server works."""
+        """Try the keys and the group, to find mistakes before any server makes a snapshot."""
         if self.recipients is not None:
             programs.run("age", "--recipients-file", self.recipients)
         if self.signing_key is not None:
@@ -75,7 +75,7 @@ class SetWriter:
         return self.path(name).name, checksum(self.path(name))
 
     def note(self, shard: ShardSnapshot, ownership: str) -> None:
-        """Note that a shard is complete, for a run that resumes this one. `ownership`: who owns all slots."""
+        """Note that a shard is complete, for a run that resumes this one. `ownership`: the owners of all slots."""
         with writing(self.folder):
             _put(self.folder / f".{shard.shard}.done", note_to_json(shard, self._basis(ownership)).encode())
 

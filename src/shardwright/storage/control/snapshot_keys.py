@@ -19,7 +19,7 @@ Row = tuple[bytes, bytes, bytes]
 """A key; when it expires, as digits of Unix milliseconds, or `NEVER`; its value as DUMP returns it."""
 NEVER = b"0"
 LISTED = 2_000
-"""Keys in one batch, about."""
+"""Approximate number of keys in one batch."""
 MOST = 4 << 20
 """Bytes of values after which a batch ends."""
 _SCRIPT = """

@@ -119,7 +119,7 @@ class SnapshotServer:
             "dir": str(self._file.parent.resolve()),
             "dbfilename": self._file.name,
             "databases": "10000",
-            "replicaof": "127.0.0.1 0",  # of nobody: a replica deletes no expired key, so SCAN lists each key once
+            "replicaof": "127.0.0.1 0",  # no real primary: a replica keeps expired keys, so SCAN lists each key once
             "save": "",
             "appendonly": "no",
             "logfile": str(self._log),

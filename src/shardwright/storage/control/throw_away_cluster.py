@@ -21,7 +21,7 @@ FIRST, LAST = 20_000, 32_000
 
 
 def free_ports(count: int) -> tuple[int, ...]:
-    """Return `count` client ports in a row. They and as many after them, for the cluster bus, are free.
+    """Return `count` consecutive free client ports. The next `count` ports are also free, for the cluster bus.
 
     Raises:
         ApplyError: ``local-engine-failed``: there are none.

@@ -37,7 +37,7 @@ class Discovery:
     Attributes:
         observation: the members' views, with all their settings.
         state: the merged views.
-        unlike: members that replicate with another password than the cluster's.
+        unlike: members that replicate with a password other than the cluster's.
     """
 
     observation: Observation

@@ -119,7 +119,7 @@ class JoinWait:
         return self._planned({e: views[e] for e in stalled if e in views}, old, self._not_ok() if most_know else ())
 
     def introduce_again(self, lacking: Collection[Seat]) -> Phase | None:
-        """The introductions of these nodes that are due again, if any."""
+        """The MEET steps to resend for these nodes, if any."""
         now = self._clock.now()
         if now - max((self._began, *self._met.values())) < MEET_AGAIN:
             return None

@@ -2,7 +2,7 @@
 
 For a minute, they refuse its ID, and tell each other to refuse it. A CLUSTER MEET
 seems to work in that time, but is undone a moment later, so a verification would pass too early. No command shows the
-ban. Its sign is a member that knows other members which do not know it.
+ban. It is inferred when a member knows other members that do not know it.
 """
 
 from __future__ import annotations

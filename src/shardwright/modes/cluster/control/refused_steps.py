@@ -52,7 +52,7 @@ def refused_error(phase: Phase, refused: Sequence[Refusal]) -> ApplyError:
         return ApplyError(
             "open-files-low",
             f"{len(refused)} servers may open too few files for the wanted maxclients:\n{lines}",
-            hint="allow their processes more and restart them (systemd: LimitNOFILE is in the unit that was just "
+            hint="raise their open file limit and restart them (systemd: LimitNOFILE is in the unit that was just "
             "written; service_manager: direct: ulimit -Hn of the user who deploys), or lower maxclients in "
             "cluster.yml",
         )

@@ -81,7 +81,7 @@ class RunResult:
 
 @dataclass(frozen=True, slots=True)
 class PlanPreview:
-    """A plan that is only shown, with its price and the basis that it was made from."""
+    """A plan that is only shown, with its cost and the basis that it was made from."""
 
     made: Plan
     price: Price

@@ -8,7 +8,7 @@ a move by key, the target may take some of these slots at the same moment. Then 
 deletes the keys of the slots that it lost, or crashes (Redis 8.0). With `yes`, it follows the node that takes its last
 slot. So sources run with `yes` during a move.
 
-Sources that give away all slots keep `no`: the node that takes their last slot is no successor, and they would copy all
+Sources that give away all slots keep `no`: the node that takes their last slot is not a successor, and they would copy all
 its data. Newer Valkey versions always follow within the shard. Servers that only stay to redirect clients get `no`, too:
 somebody else made them, and the default of the engines is `yes`.
 """

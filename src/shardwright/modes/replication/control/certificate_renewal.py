@@ -57,7 +57,7 @@ class CertificateRenewal:
         return load_phases(self.outdated(seats), LIMIT_PODS if self.wanted.domain else LIMIT)
 
     def outdated(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
-        """The servers that present another certificate than `cluster.yml` has for their host."""
+        """The servers that do not present the certificate from `cluster.yml` for their host."""
         return outdated(self.wanted, self.served([*seats]))
 
     def apply(self, seats: Iterable[Seat], progress: Progress = no_progress) -> None:

@@ -29,7 +29,7 @@ ROUNDS = 12
 SETTLE_LIMIT = 90.0
 """Time limit in seconds for servers to start, and for Sentinels to finish a failover."""
 GREETINGS = 4.0
-"""Seconds in which Sentinels greet each other twice."""
+"""Seconds for two rounds of Sentinel hello messages."""
 ABSENT_LIMIT = 5.0
 """Time limit in seconds for a start if no server answers and this run does not start any."""
 CONTACT_LIMIT = 30.0

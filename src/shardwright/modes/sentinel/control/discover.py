@@ -23,7 +23,7 @@ _View = TypeVar("_View")
 def discover(transport: Transport, door: Seat, seat_at: SeatAt) -> State | None:
     """The deployment of the Sentinel at `door`; or only the server at `door`, if it is a standalone one.
 
-    Returns None if a cluster node answers there, or nobody. Seats are named after their addresses.
+    Returns None if a cluster node answers there, or nothing does. Seats are named after their addresses.
 
     Raises:
         PlanError: ``adopt-layout``, ``adopt-member-silent``, ``adopt-not-whole``.
@@ -48,7 +48,7 @@ def _watched(transport: Transport, door: Seat, seat_at: SeatAt) -> State:
         text = f"{door} watches {len(names)} primaries ({', '.join(names) or 'none'}), wanted 1"
         raise PlanError("adopt-layout", text, hint="give each primary its own Sentinels; then adopt again")
     seats, known = [door], set[Address]()
-    for _ in range(3):  # the first names the others, and these name the address that the first announces
+    for _ in range(3):  # the first Sentinel lists the others, which then list its announced address
         sentinels = _read(transport, seats, sentinel_questions(names[0]), parse_sentinel)
         watches = [view.watch for view in sentinels.values() if view.watch]
         known |= {at for watch in watches for at in watch.sentinels}

@@ -29,7 +29,7 @@ HELD = 4 * TIMEOUT
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
 MOMENT = 600
-"""Milliseconds after a Sentinel has read a replica. A failover that begins now ends just before it reads it again."""
+"""When to start a failover, in ms after a Sentinel polled a replica. It then ends just before the next poll."""
 MOMENT_LIMIT = 12.0
 """Seconds to wait for that moment. It comes every 10 s."""
 REPLICATION: Command = ("INFO", "replication")
@@ -72,7 +72,7 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
 
 
 def _coordinated(sentinel: Seat, heir: Seat, topology: Topology, context: RunContext) -> str:
-    """The primary pauses writes until `heir` reports that it has all. Unless asked, it reports only once a second."""
+    """The primary pauses writes until `heir` has caught up. By default, it reports its offset only once a second."""
     refused = _failure(_ask(sentinel, fail_over(topology.primary_name, coordinated=True), context))
     end = context.clock.now() + CATCH_UP
     while not refused and context.clock.now() < end and _role(heir, context) == "slave":

@@ -1,6 +1,6 @@
 """`find_drift`: reads all servers and Sentinels once, and compares them with `cluster.yml`. Changes nothing.
 
-A failover is no drift. Nor is what servers and Sentinels write to their copies of the configuration files.
+A failover is not drift. Nor is what servers and Sentinels write to their copies of the configuration files.
 """
 
 from __future__ import annotations

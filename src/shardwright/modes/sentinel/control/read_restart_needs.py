@@ -27,7 +27,7 @@ NEW_TLS = ("it reads its new TLS settings at the start",)
 class RestartNeeds(shared.RestartNeeds):
     """What a run knows about the processes of servers and Sentinels.
 
-    `old_certificates` has the Sentinels that present another certificate than `cluster.yml` has for their host.
+    `old_certificates` has the Sentinels that do not present the certificate from `cluster.yml` for their host.
     """
 
     old_certificates: Collection[Seat] = ()

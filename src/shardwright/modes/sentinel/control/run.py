@@ -58,7 +58,7 @@ class RunResult:
 
 @dataclass(frozen=True, slots=True)
 class PlanPreview:
-    """A plan that is only shown, with its price and the facts that it was made from."""
+    """A plan that is only shown, with its cost and the facts that it was made from."""
 
     made: Plan
     price: Price

@@ -40,7 +40,7 @@ def try_writes(topology: Topology, state: State, transport: Transport) -> tuple[
         return (_refused(topology, state, heard),)
     (primary,) = accepting
     second = removed[primary]
-    if not isinstance(second, Silence) and isinstance(second[0], ReplyError):  # a full disk stops all but the first
+    if not isinstance(second, Silence) and isinstance(second[0], ReplyError):  # a full disk fails the second write
         return (_refused(topology, state, {primary: second}),)
     reply = heard[primary][1]
     confirmed = reply if isinstance(reply, int) else 0

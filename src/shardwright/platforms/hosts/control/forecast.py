@@ -26,7 +26,7 @@ def forecast(access: HostAccess) -> tuple[PlaceForecast, ...]:
         changes = [change.text for change in inspection.wanted().changes]
         if waiting := awaits_program(*inspection.blueprint_and_state):
             restart = f"restart {', '.join(waiting)} with the new program at the end, one host at a time"
-            changes.insert(0, restart)  # clients notice it, and short lists leave out what comes last
+            changes.insert(0, restart)  # first, because it affects clients and long lists are truncated
         return PlaceForecast(host.name, tuple(changes), warnings=warnings)
 
     return tuple(run_parallel(look, access.spec.hosts))

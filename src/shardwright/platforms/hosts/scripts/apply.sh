@@ -118,7 +118,7 @@ attach() { # <source> <target> <type> <options>
   esac
   said=$(timeout 60 mount "$2" 2>&1) && return 0
   case $3-$said in
-    nfs*"not permitted"* | nfs*"access denied"* | nfs*"by server: No such file"*) # a server may hide what it refuses
+    nfs*"not permitted"* | nfs*"access denied"* | nfs*"by server: No such file"*) # a denied export may look missing
       why="its server must export it to this host; a Linux server needs the option insecure there, or write resvport under options" ;;
     nfs*"bad option"* | nfs*"wrong fs type"* | nfs*"unknown filesystem"*) why="install the NFS client (nfs-common or nfs-utils)" ;;
     *) why="try on the host: mount $2" ;;

@@ -148,7 +148,7 @@ one_instance() { # name|config|data|started|pidfile
   config=${rest%%|*} rest=${rest#*|}
   data=${rest%%|*} rest=${rest#*|}
   started=${rest%%|*} pidfile=${rest#*|}
-  # An NFS server may refuse root what it allows the user of the servers (root_squash).
+  # An NFS server may deny access to root but allow the servers' user (root_squash).
   if [ "$SW_USER" ] && [ ! -r "$data" ] && [ "$(id -u)" = 0 ]; then
     su -s /bin/sh -c "$SELF" "$SW_USER" gather instance "$1" 2>/dev/null
     return

@@ -24,7 +24,7 @@ stop_direct() { # <control> <port>...
 
 drop_files() { rm -f -- "$@"; }
 
-drop_sidecar() { # <its files, without the ending> <its run directory> [its log]
+drop_sidecar() { # <its files, without the extension> <its run directory> [its log]
   rm -f -- "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 "$2"/haproxy.cfg "$2"/named.sock ${3+"$3" "$3".*}
   rmdir -- "$2" 2>/dev/null || return 0
 }
@@ -38,7 +38,7 @@ drop_units() {
   if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 }
 
-as_owner() { # <directory> <command>...: an NFS server may refuse root what it allows the owner (root_squash)
+as_owner() { # <directory> <command>...: an NFS server may deny access to root but allow the owner (root_squash)
   place=$1
   shift
   if [ -r "$place" ] || [ "$(id -u)" != 0 ]; then "$@"; else su -s /bin/sh -c '"$@"' -- "$(stat -c %U "$place")" sh "$@"; fi
@@ -115,7 +115,7 @@ kill_instance() { # <manager> <service> <data directory> [pid]: tells the manage
   wait
 }
 
-detach() { # <mount point>: even if a shell still stands in it
+detach() { # <mount point>: even if it is a shell's working directory
   said=$(timeout 60 umount -l "$1" 2>&1) ||
     refuse mount-failed "umount $1: ${said:-no answer within 60 s}" "try on the host: umount -fl $1"
 }

@@ -130,7 +130,7 @@ restart_direct() { # <control> <log with %> <data directory with %> <port>...
   start_direct "$control" "$logs" "$data" "$@"
 }
 
-checked() { # <user, or nothing> <start script of a sidecar> <call>...: what a start would refuse is known before the stop
+checked() { # <user, or nothing> <start script of a sidecar> <call>...: check before the stop that it can start again
   # shellcheck disable=SC2016  # expanded by the inner shell
   said=$(if [ "$1" ]; then su -s /bin/sh -c '/bin/sh "$1" check' "$1" sh "$2"; else /bin/sh "$2" check; fi 2>&1) ||
     refuse sidecar-refused "$2 would not start: $(printf %s "$said" | tail -n 3 | tr '\n' ' ')" "look at its settings in cluster.yml"
@@ -138,7 +138,7 @@ checked() { # <user, or nothing> <start script of a sidecar> <call>...: what a s
   "$@"
 }
 
-ask_guard() { # <guard> <port>...: what a start would refuse is known before the stop
+ask_guard() { # <guard> <port>...: check before the stop that it can start again
   guard=$1
   shift
   for port in "$@"; do

@@ -41,7 +41,7 @@ locks() { # one process holds a lock, others are refused; it is killed, and othe
   done
 }
 
-syncs() { # dd's own times in seconds of up to 100 small writes that must reach the disk, sorted; busybox tells none
+syncs() { # sorted seconds of up to 100 small synced writes, as dd reports them; busybox dd reports none
   number=0 end=$(($(date +%s) + 20))
   while [ $((number += 1)) -le 100 ] && [ "$(date +%s)" -lt $end ]; do
     dd if=/dev/zero of="$probe" bs=2300 count=1 seek=$number conv=notrunc,fsync 2>&1

@@ -249,7 +249,7 @@ class Api:
             text = f"{where}: the API server does not accept the login: {said}"
             return ObservationError("kubernetes-login", text, hint="log in again; tokens expire")
         if status.number == http.client.FORBIDDEN and "is forbidden: User" in said:
-            hint = "bind the Role to this user that this prints:  shardwright explain kubernetes-role"
+            hint = "give this user the Role that this command prints:  shardwright explain kubernetes-role"
             return ObservationError("kubernetes-forbidden", f"{where}: {said}", hint=hint)
         if status.number == http.client.NOT_FOUND and f'namespaces "{self.namespace}" not found' in said:
             hint = f"kubectl create namespace {self.namespace}; or write another kubernetes.namespace"

@@ -36,7 +36,7 @@ def refuse_other_encryption(before: str, wanted: str) -> None:
 
 
 def refuse_other_ca(api: Api, cluster: str, certificates: Certificates) -> None:
-    """Reject another CA than that of the running pods, which is in the Secret that their StatefulSets name.
+    """Reject a change of CA for running pods. Their current CA is in the Secret that their StatefulSets name.
 
     Raises:
         PlanError: ``tls-other-ca``.
@@ -47,6 +47,6 @@ def refuse_other_ca(api: Api, cluster: str, certificates: Certificates) -> None:
     fields = [(api.get("Secret", secret) or {}).get("data") or {} for secret in secrets]
     trusted = {b64decode(field["ca.crt"]).decode("utf-8", "replace") for field in fields if "ca.crt" in field}
     if trusted - {certificates.ca}:
-        text = f"the pods trust another CA than {certificates.ca_file}: they and their clients would refuse each other"
+        text = f"the pods trust a CA other than {certificates.ca_file}: they and their clients would refuse each other"
         hint = f"copy the directory tls from the machine that first deployed the cluster; or {STOP_FIRST}"
         raise PlanError("tls-other-ca", text, hint=hint)

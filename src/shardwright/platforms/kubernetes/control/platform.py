@@ -223,7 +223,7 @@ class KubernetesPlatform:
     def objects(self, *, with_data: bool = False) -> tuple[str, ...]:
         """All objects of the cluster, as kind and name. Includes the volume claims only if `with_data` is set."""
         kinds = [*_REMOVED, "PersistentVolumeClaim"] if with_data else _REMOVED
-        if not with_data and is_closed(self.api, self.spec.name):  # only the Secret says that the data is not whole
+        if not with_data and is_closed(self.api, self.spec.name):  # only the Secret says that the data is incomplete
             kinds = [kind for kind in kinds if kind != "Secret"]
         found = {kind: self.api.objects(kind, selector(self.spec.name)) for kind in kinds}
         return tuple(f"{kind} {one['metadata']['name']}" for kind, ones in found.items() for one in ones)

@@ -82,7 +82,7 @@ def on_each(nodes: Sequence[HostSpec], work: Callable[[HostSpec], A]) -> list[A]
 
 
 def _digest(image: NodeImage, states: Mapping[HostSpec, NodeState]) -> str:
-    """The digest that all nodes must have. If they agree, it is theirs: an image from another machine has another shell."""
+    """The digest that all nodes must have. If they share one, keep it: images built elsewhere differ in their shell."""
     first, *others = {state.image if state.pinned else "" for state in states.values()}
     return first if first and not others else image.digest()
 

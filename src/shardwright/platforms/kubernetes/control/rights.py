@@ -1,4 +1,4 @@
-"""`require_rights`: asks the API server for the rights that a deploy needs late, before it writes anything.
+"""`require_rights`: checks the permissions for the later steps of a deploy before anything is written.
 
 The rights to read and write objects are not here: the dry run of `apply_manifests.compare` proves them.
 """
@@ -24,7 +24,7 @@ def require_rights(api: Api, *, forwards: bool) -> None:
     wanted = (*_LATE, *_FORWARD) if forwards else _LATE
     if missing := ", ".join(filter(None, api.at_once(lambda right: right if _denied(api, right) else "", wanted))):
         text = f"context {api.login.context}, namespace {api.namespace}: this user may not {missing}"
-        hint = "bind the Role to this user that this prints:  shardwright explain kubernetes-role"
+        hint = "give this user the Role that this command prints:  shardwright explain kubernetes-role"
         raise ObservationError("kubernetes-forbidden", text, hint=hint)
 
 

@@ -48,7 +48,7 @@ def delete_unused_scripts(api: Api, spec: ClusterSpec) -> Iterator[str]:
 
 
 def _changes(api: Api, spec: ClusterSpec) -> Iterator[tuple[str, str]]:
-    """When something last changed that a container reads only at its start, and what it is."""
+    """The time and description of the last change to anything that a container reads only at startup."""
     if spec.exporter or spec.haproxy:
         yield _written(api, sidecar_secret(spec.name)), "its sidecars have a new configuration"
     if spec.sentinel and spec.tls:

@@ -26,7 +26,7 @@ class PodSupervisor:
         configuration: the new configuration of the servers, without passwords.
         named: gives the settings in the previous configuration. Those that were removed return to their defaults.
         places: the addresses that the servers announce. A server only gets a new address when it starts.
-        stale: tells which of these pods must restart for another container than the server, and why.
+        stale: tells which of these pods must restart for a container other than the server, and why.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class PodSupervisor:
                 rewritten=True,
                 lines=lines,
                 named=frozenset((*lines, *self._named())),
-                reason="its pod is of an older template" if old else stale.get(pod.name, ""),
+                reason="its pod uses an older template" if old else stale.get(pod.name, ""),
             )
         return found
 

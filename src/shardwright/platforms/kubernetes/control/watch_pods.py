@@ -163,7 +163,7 @@ def _why(pod: PodState | None) -> tuple[str, str]:
 
 
 def _runs(pod: PodState | None, old: str) -> bool:
-    """Whether the wait for a pod is over. A failed sidecar stops a rolling restart, but not the deploy that mends it."""
+    """Whether the wait for a pod is over. A failed sidecar stops a rolling restart, but not the deploy that fixes it."""
     if pod is None or not pod.running or pod.leaving or pod.uid == old:
         return False
     return all(one.reason and not old for one in pod.stopped)
