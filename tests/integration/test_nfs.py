@@ -17,7 +17,7 @@ from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.network import network_of
 
 from shardwright.app.environment import load
-from shardwright.platforms.hosts.batches import BatchResult, batch_script, read_result
+from shardwright.platforms.hosts.change_script import BatchResult, batch_script, read_result
 from shardwright.platforms.hosts.changes import Stage, changes
 from shardwright.platforms.hosts.control.check_storage import measure
 from shardwright.platforms.hosts.control.host_access import HostAccess

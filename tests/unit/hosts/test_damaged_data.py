@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts.test_batches import sh
+from tests.unit.hosts.test_change_script import sh
 
 from shardwright.platforms.hosts.host_questions import script_text
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from tests.unit.hosts.test_batches import sh
+from tests.unit.hosts.test_change_script import sh
 
 from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.host_questions import script_text

@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts.test_batches import sh
+from tests.unit.hosts.test_change_script import sh
 
-from shardwright.platforms.hosts.batches import batch_script
 from shardwright.platforms.hosts.blueprint import Blueprint, Mount
+from shardwright.platforms.hosts.change_script import batch_script
 from shardwright.platforms.hosts.changes import Change, Stage
 from shardwright.platforms.hosts.data_directories import busy_mounts, data_on_nfs, moved_data
 from shardwright.platforms.hosts.host_questions import script_text

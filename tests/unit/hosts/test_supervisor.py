@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts.test_batches import carried_out, change, sh
+from tests.unit.hosts.test_change_script import carried_out, change, sh
 
 import shardwright
 from shardwright.platforms.hosts.actions import RestartInstances

@@ -13,12 +13,12 @@ import click
 from shardwright.frontends.cli.backup import backup, restore
 from shardwright.frontends.cli.bundle import bundle
 from shardwright.frontends.cli.cluster import apply, drift, plan, verify
-from shardwright.frontends.cli.environments import adopt, render
 from shardwright.frontends.cli.explain import explain
 from shardwright.frontends.cli.hosts import deploy, drill, remove
 from shardwright.frontends.cli.image import image
 from shardwright.frontends.cli.init import init
 from shardwright.frontends.cli.ledger import ledger
+from shardwright.frontends.cli.render_and_adopt import adopt, render
 from shardwright.frontends.cli.schema import schema
 from shardwright.frontends.cli.servers import cli, connect, status, targets
 from shardwright.frontends.cli.storage import storage

@@ -1,6 +1,6 @@
 """The kinds of changes to a host, one class for each.
 
-`changes` decides which ones are needed, and `batches` turns them into a script.
+`changes` decides which ones are needed, and `change_script` turns them into a script.
 """
 
 from __future__ import annotations

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Sequence
 
 from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.actions import InstallBundle, InstallPackages, RestartInstances, StartInstances
-from shardwright.platforms.hosts.batches import START_SECONDS
 from shardwright.platforms.hosts.blueprint import Blueprint
+from shardwright.platforms.hosts.change_script import START_SECONDS
 from shardwright.platforms.hosts.changes import Change, Stage, engine_fits
 from shardwright.platforms.hosts.refused_changes import engine_paths
 from shardwright.platforms.hosts.removal import Removal

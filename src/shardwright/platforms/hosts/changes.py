@@ -1,6 +1,6 @@
 """`changes`: compares the blueprint of a host with its state, and returns the changes that the host needs, in order.
 
-Pure; `batches` turns the changes into a script. They never stop or restart a running server. If its files differ from
+Pure; `change_script` turns the changes into a script. They never stop or restart a running server. If its files differ from
 those that it started with, `restart_needed` says so, and the plan of the cluster decides about a restart
 (`control.supervisor`).
 

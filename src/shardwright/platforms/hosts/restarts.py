@@ -14,7 +14,7 @@ from collections.abc import Collection, Sequence
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.platforms.hosts import batches, host_questions
+from shardwright.platforms.hosts import change_script, host_questions
 from shardwright.platforms.hosts.actions import RestartInstances
 from shardwright.platforms.hosts.blueprint import Blueprint, File, Instance
 from shardwright.platforms.hosts.changes import Change, Stage, binary_changed, changes, config_changed
@@ -62,7 +62,7 @@ def restart_changes(blueprint: Blueprint, state: HostState, instances: Sequence[
 
 def restart_script(blueprint: Blueprint, state: HostState, found: Sequence[Change]) -> str:
     """The script that makes the changes in `found`."""
-    return batches.batch_script(found, blueprint, state.family, "", lock_wait=0)
+    return change_script.batch_script(found, blueprint, state.family, "", lock_wait=0)
 
 
 def last_line_script(instance: Instance) -> str:
@@ -74,7 +74,7 @@ def last_line_script(instance: Instance) -> str:
 
 def restart_failure(output: Output, found: Sequence[Change]) -> str:
     """Why the script failed; empty if it succeeded."""
-    came = batches.read_result(output.lines, found, output.ok, output.errors).failure
+    came = change_script.read_result(output.lines, found, output.ok, output.errors).failure
     if came is None:
         return ""
     return f"[{came.code}] {came.seen}" + (f"; hint: {came.hint}" if came.hint else "")

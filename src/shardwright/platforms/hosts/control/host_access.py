@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.script_output import Output
-from shardwright.platforms.hosts import batch_limits, batches, host_questions, preflight
+from shardwright.platforms.hosts import batch_limits, change_script, host_questions, preflight
 from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.changes import Change, HostChanges, changes
 from shardwright.platforms.hosts.data_directories import data_on_nfs, foreign_data, moved_data
@@ -168,10 +168,10 @@ class HostAccess:
         blueprint, state = inspection.blueprint_and_state
         again = batch_limits.needs_new_look(found)
         questions = self._questions(inspection.spec) if again else ""
-        script = batches.batch_script(found, blueprint, state.family, questions, lock_wait=lock_wait)
+        script = change_script.batch_script(found, blueprint, state.family, questions, lock_wait=lock_wait)
         inspection.unsure = True
         output = self.shell.change(inspection.spec, script, seconds=batch_limits.batch_timeout(found, lock_wait))
-        came = batches.read_result(output.lines, found, output.ok, output.errors)
+        came = change_script.read_result(output.lines, found, output.ok, output.errors)
         inspection.unsure = came.failure is not None
         inspection.changes += [change.text for change in dict.fromkeys(came.done)]
         for code, words in came.warnings:

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034
-# Functions that change a host. `batches` puts services.sh before this text, and the calls of the functions after it.
+# Functions that change a host. `change_script` puts services.sh before this text, and the calls of the functions after it.
 # Runs in dash and busybox. If a function knows more than the command that failed, it prints to stderr:
 # `[code] what it found; hint: what to do`.
 

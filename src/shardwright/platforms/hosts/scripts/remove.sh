@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Functions that remove a deployment from a host. `batches` puts this text after apply.sh.
+# Functions that remove a deployment from a host. `change_script` puts this text after apply.sh.
 # They remove only what they are given. They follow no symbolic links, and stay in one file system.
 
 stop_systemd() { # <unit>...

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from shardwright.platforms.hosts import batches, bootstrap, host_questions
+from shardwright.platforms.hosts import bootstrap, change_script, host_questions
 from shardwright.platforms.hosts.blueprint import Blueprint, Directory, File, KernelSetting
 from shardwright.platforms.hosts.changes import Change, Stage
 
@@ -39,9 +39,11 @@ def change(action: object, text: str = "something") -> Change:
     return Change(Stage.FILES, text, action)  # type: ignore[arg-type]
 
 
-def carried_out(sh: Path, found: list[Change], blueprint: Blueprint, script: str | None = None) -> batches.BatchResult:
+def carried_out(
+    sh: Path, found: list[Change], blueprint: Blueprint, script: str | None = None
+) -> change_script.BatchResult:
     look = "printf 'uid\\t0\\troot\\nend\\n'"
-    text = script or batches.batch_script(found, blueprint, "debian", look, lock_wait=1)
+    text = script or change_script.batch_script(found, blueprint, "debian", look, lock_wait=1)
     done = subprocess.run(
         [str(sh / "sh"), "-c", bootstrap.CHANGE, "shardwright", "plain"],
         input=f"{text}\n#complete\n",
@@ -51,7 +53,9 @@ def carried_out(sh: Path, found: list[Change], blueprint: Blueprint, script: str
         check=False,
         timeout=60,
     )
-    return batches.read_result(done.stdout.splitlines()[1:], found, done.returncode == 0, done.stderr.splitlines())
+    return change_script.read_result(
+        done.stdout.splitlines()[1:], found, done.returncode == 0, done.stderr.splitlines()
+    )
 
 
 def me() -> str:
@@ -182,7 +186,7 @@ def test_nothing_is_left_behind_by_a_deploy_that_dies_while_it_sends(sh: Path, t
 
 def test_the_script_shows_no_content(blueprint: Blueprint) -> None:
     files = [change(f) for f in blueprint.files]
-    text = batches.batch_script(files, blueprint, "debian", "", lock_wait=1)
+    text = change_script.batch_script(files, blueprint, "debian", "", lock_wait=1)
     assert "0123456789abcdef0123456789abcdef" not in text
 
 
@@ -216,7 +220,7 @@ def test_bounds_judge_package_versions(versions: str, inside: str, outside: str 
     ],
 )
 def test_what_was_said_becomes_a_code(said: str, code: str, hint: str | None) -> None:
-    failure = batches.explain_failure(said, None)
+    failure = change_script.explain_failure(said, None)
     assert failure.code == code
     assert failure.hint == hint or hint is None
 
