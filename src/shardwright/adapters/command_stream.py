@@ -47,7 +47,7 @@ class CommandStream:
             try:
                 chunks.append(self._stream.recv(CHUNK))
             except TooMuch as error:
-                raise ConnectionError(f"it answers without end: {error}") from error
+                raise ConnectionError(f"its answer is too long: {error}") from error
             if not chunks[-1]:
                 raise ConnectionError("it closed the connection")
             self._due -= chunks[-1].count(b"\n")

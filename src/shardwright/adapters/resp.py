@@ -151,7 +151,7 @@ class RespTransport:
             return replies
         except TooMuch as error:
             self._drop(lane)
-            return _quiet(seat, at, "unreadable", f"it answers without end: {error} to {len(batch)} commands")
+            return _quiet(seat, at, "unreadable", f"its answer is too long: {error} to {len(batch)} commands")
         except (RedisError, OSError, ObservationError, ValueError, IndexError, RecursionError, MemoryError) as error:
             self._drop(lane)
             last = replies[-1] if replies else None  # a server says why before it closes the connection

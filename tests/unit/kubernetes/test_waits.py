@@ -40,7 +40,7 @@ def pod(state: dict[str, Any], last: dict[str, Any]) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("state", "last", "event", "words"),
     [
-        (CREATING, {}, ("FailedMount", MOUNT), "correct what it names"),
+        (CREATING, {}, ("FailedMount", MOUNT), "fix the reported problem"),
         ({"waiting": {"reason": "ImagePullBackOff", "message": PULL}}, {}, None, "reaches the registry"),
         ({"waiting": {"reason": "CrashLoopBackOff"}}, KILLED, None, "limits.memory"),
         (

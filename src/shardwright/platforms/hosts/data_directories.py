@@ -57,7 +57,7 @@ def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
         here = [i.name for i in instances_on(mount, blueprint) if i in stopped]
         if here and (before := other_export(mount, state)):
             text = (
-                f"{mount.source} is to replace {before} on {mount.target}: {', '.join(here)} would go on with the data "
+                f"{mount.source} is to replace {before} on {mount.target}: {', '.join(here)} would start with the data "
                 "there; copy it first"
             )
             yield Hazard("adopts-mount", here[0], text)

@@ -23,7 +23,7 @@ SLOW = {
     "ErrImagePull": "see whether the node reaches the registry, and kubernetes.imagePullSecrets",
     "ImagePullBackOff": "see whether the node reaches the registry, and kubernetes.imagePullSecrets",
     "FailedScheduling": "add nodes, or lower kubernetes.resources, spread or kubernetes.nodeSelector",
-    "FailedMount": "correct what it names: the server, its export or the pod's directory there",
+    "FailedMount": "fix the reported problem: the server, its export or the pod's directory there",
     "FailedAttachVolume": "see the volume that it names: kubectl get pv",
     "Terminating": "see whether its node answers: kubectl get nodes; one that is gone for good must be deleted there",
     "ProvisioningFailed": "see the StorageClass: kubernetes.storage.storageClassName",

@@ -47,5 +47,5 @@ class PodFault:
         try:
             self._wait.until_running(self._struck, but=self._struck)
         except ShardwrightError as error:
-            hint = f"correct what it names, then  shardwright deploy {ENVIRONMENT}"
+            hint = f"fix the reported problem, then  shardwright deploy {ENVIRONMENT}"
             raise ApplyError("drill-not-mended", f"{self._target}: {error.message}", hint=hint) from error

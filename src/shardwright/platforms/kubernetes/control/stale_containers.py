@@ -31,7 +31,7 @@ def stale_containers(api: Api, spec: ClusterSpec, pods: Iterable[PodState]) -> d
 
 def stopped_sidecars(pods: Iterable[PodState]) -> Iterator[Finding]:
     """A warning for each container that does not run beside a running server."""
-    hint = f"correct what it names, then run  shardwright deploy {ENVIRONMENT}"
+    hint = f"fix the reported problem, then run  shardwright deploy {ENVIRONMENT}"
     for pod in pods:
         for one in pod.stopped if pod.running else ():
             yield Finding("sidecar-stopped", Severity.WARNING, pod.name, f"{pod.name}: {one}", hint)
