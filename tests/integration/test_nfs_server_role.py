@@ -9,7 +9,7 @@ import pytest
 from tests.integration.test_nfs import Host
 from tests.kit.ansible_runs import BIN, AnsibleResult, Played
 from tests.kit.lab import Lab, LabHost
-from tests.kit.lab.guest import Guest
+from tests.kit.lab.guest import Guest, own_kernel
 from tests.kit.lab.network import network_of
 
 from shardwright.app.environment import load
@@ -43,7 +43,7 @@ def play(project: Played, server: LabHost, kind: str) -> AnsibleResult:
     return done
 
 
-@pytest.mark.parametrize("kind", ["ganesha"])
+@pytest.mark.parametrize("kind", ["ganesha", "kernel"])
 def test_a_host_can_mount_its_own_directory_and_no_other(
     lab: Lab, kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -52,7 +52,10 @@ def test_a_host_can_mount_its_own_directory_and_no_other(
     addresses = {"own": network.address(2), "other": network.address(3), "server": server.address}
     project = Played(tmp_path, SPEC.format(**addresses, options="resvport"))
     with ExitStack() as stack:
-        lab.faults.mount_disk(server, "/export")  # an overlay can't be exported
+        if kind == "kernel":
+            stack.enter_context(own_kernel(server, "nfs-common"))
+        else:
+            lab.faults.mount_disk(server, "/export")  # an overlay can't be exported
         play(project, server, kind)
         guest = stack.enter_context(Guest(lab.home / kind, network, 2))
 

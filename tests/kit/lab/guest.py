@@ -2,6 +2,7 @@
 
 The guest sees the files of this machine, and keeps what it writes in its memory. So it needs no disk image, and boots in
 a few seconds. It has no systemd and no sshd: commands reach it as files in a directory that it watches.
+For a whole host with a kernel of its own, see `own_kernel`.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from tests.kit.lab.common import LabError, install_tools, run, wait_for
+from tests.kit.lab.lab import LabHost
 from tests.kit.lab.network import Network
 from tests.kit.lab.root import missing_tools
 
@@ -61,6 +63,13 @@ exec chroot . /bin/sh -c '
     sleep 0.1
   done'
 """
+HOST_INIT = """\
+#!/bin/sh
+ip address add {address}/24 dev vec0
+ip link set vec0 up
+ip route add default via {gateway}
+exec /sbin/init
+"""
 
 
 def install_guest_tools() -> None:
@@ -99,6 +108,24 @@ def user_mode_linux(home: Path, network: Network, number: int, words: str) -> It
             run("kill", f"-{ending}", *sorted(left, key=lambda pid: pid == str(kernel.pid)), check=False)
         kernel.wait(30)
         run("ip", "link", "delete", port, check=False)
+
+
+@contextmanager
+def own_kernel(host: LabHost, *packages: str) -> Iterator[None]:
+    """Install packages on a lab host, and boot a copy of its disk as a guest. Then only `host.ssh` reaches it."""
+    install_guest_tools()
+    machine, disk = host.machine, host.machine.home / "disk.img"
+    host.exec(f"apt-get update -q && apt-get install -qy --no-install-recommends {' '.join(packages)}", timeout=600)
+    host.exec("systemctl disable lab-kernel.service lab-hugepages.path")
+    init = HOST_INIT.format(address=host.address, gateway=machine.network.gateway)
+    host.exec("cat >/init && chmod 755 /init", stdin=init)
+    machine.kill()
+    machine.mount()
+    run("cp", "-aT", "/usr/lib/uml/modules", machine.merged / "usr/lib/modules")
+    run("mkfs.ext4", "-q", "-d", machine.merged, disk, "4G", timeout=300)
+    with user_mode_linux(machine.home, machine.network, machine.number, f"ubd0={disk} root=/dev/ubda rw init=/init"):
+        wait_for(lambda: not host.ssh("true", check=False).returncode, 300, f"sshd; see {machine.home}/console.log", 1)
+        yield
 
 
 class Guest:

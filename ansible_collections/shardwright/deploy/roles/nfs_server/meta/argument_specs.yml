@@ -17,7 +17,7 @@ argument_specs:
       nfs_server_kind:
         description: The NFS server to install.
         type: str
-        choices: [ganesha]
+        choices: [ganesha, kernel]
         default: ganesha
       nfs_server_backup_clients:
         description: IP addresses of other machines that may mount the exports for backups.
