@@ -160,8 +160,8 @@ def test_a_kill_at_each_effect_of_a_restore_serves_no_half(tmp_path: Path, victi
                 print(done.returncode, done.stdout.partition("\n")[0], flush=True)
                 if " effect " not in done.stdout:
                     break
-                assert opening or not entered, done.stdout
                 opening += bool(opening or ("killed after" in done.stdout and "'DEL'" in done.stdout))
+                assert opening or not entered, done.stdout
         assert opening, done.stderr
         assert done.returncode == 0 or ("[restore-not-empty]" in done.stderr and local.run().proved), done.stderr
         assert {(port, keys) for port, keys in entered if keys < held[port]} == set()

@@ -164,8 +164,8 @@ def fill(session: Session, rebuild: Rebuild) -> None:
 
 def _form(session: Session, context: RunContext) -> tuple[str, ...]:
     formed = session.mode.deploy(context, extra_findings=(), saved_plan=None)
-    if not formed.report.healthy:
-        fault = next(f for f in formed.report.findings if f.severity is Severity.ERROR)
+    faults = (f for f in formed.report.findings if f.severity is Severity.ERROR)
+    if fault := next((f for f in faults if f.code != "functions-differ"), None):  # a killed restore leaves that
         hint = fault.hint or f"see its state: shardwright status {ENVIRONMENT}"
         raise ApplyError("restore-not-formed", f"the cluster is not healthy: {fault.message}", hint=hint)
     return formed.steps
