@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.engine.test_backup import PASSWORD, Site, run
+from tests.engine.test_backup import PASSWORD, Site, killed, run
 from tests.kit.clusters import lab
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(300)]
@@ -63,3 +63,19 @@ def test_verify_and_metrics_follow_the_scheduled_jobs(tmp_path: Path, monkeypatc
         snapshot.write_bytes(snapshot.read_bytes()[::-1])  # with another size, the set would not count as complete
         assert run_unit("shardwright-backup-drill-cache") == (4, {**good, "drill_failed": 1})
         assert verified() == (1, known | {"backup-drill-failed", "backup-damaged"})
+
+
+@pytest.mark.long
+def test_a_drill_that_is_killed_has_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    with lab(tmp_path, 3, password=PASSWORD) as made:
+        Site(made, tmp_path, "cache", replicas=0).clients().set("key", 1)
+        with Path("cluster.yml").open("a") as spec:
+            spec.write("backup: {to: sets}\n")
+        assert run("backup", ".").exit_code == 0
+        drill = ("backup", "drill", str(tmp_path), "--reports", str(tmp_path / "reports"))
+        assert run(*drill).exit_code == 0
+        assert killed(2, "after", "tool", *drill).returncode == -9
+        assert verified() == (1, {"recovery-point", "recovery-time", "backup-drill-failed"})
+        assert run(*drill).exit_code == 0
+        assert verified() == (0, {"recovery-point", "recovery-time"})

@@ -5,8 +5,11 @@ A drill's result is stored with the backups, not only in the ledger: `verify` of
 
 from __future__ import annotations
 
+import fcntl
 import json
+import os
 import re
+import secrets
 import threading
 import time
 from collections.abc import Iterator
@@ -51,7 +54,10 @@ def observe(cluster: str, directory: Path, seconds: float = SECONDS) -> Recovery
         try:
             sets = [(_began(s), s.name) for _, s in list_sets(directory) if s is not None and s.cluster == cluster]
             point, name = max(sets, default=(0, ""))
-            result.set_result(RecoveryState(cluster, name, point, _read_drill(cluster, directory)))
+            drill = _read_drill(cluster, directory)
+            if not drill.failure and _killed_drills(cluster, directory):
+                drill = replace(drill, failure="it was killed, perhaps for lack of memory, or its machine went down")
+            result.set_result(RecoveryState(cluster, name, point, drill))
         except Exception as error:  # raised again by the caller's thread
             result.set_exception(error)
 
@@ -80,6 +86,38 @@ def _read_drill(cluster: str, directory: Path) -> DrillRecord:
         return DrillRecord(failure=f"its record {path} can't be read ({error})")
 
 
+def _killed_drills(cluster: str, directory: Path) -> list[Path]:
+    """The files of `_running` whose process is gone."""
+    found = []
+    for path in directory.glob(f".{cluster}.drill-*"):
+        with suppress(OSError), path.open("rb") as file:
+            fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            found += [path] if file.read(1) else []
+    return found
+
+
+@contextmanager
+def _running(cluster: str, directory: Path) -> Iterator[None]:
+    """Keep a file that has content only while it is locked. A drill that is killed leaves it with content, unlocked."""
+    killed, path = _killed_drills(cluster, directory), directory / f".{cluster}.drill-{secrets.token_hex(4)}"
+    with writing(directory):
+        file = path.open("xb", buffering=0)
+    try:
+        with writing(directory):
+            path.chmod(0o644)
+            fcntl.lockf(file, fcntl.LOCK_EX)  # readers hold it only for one read
+            file.write(b"running\n")
+            os.fsync(file.fileno())
+        yield
+    finally:
+        with suppress(OSError), file:
+            file.truncate(0)
+            path.unlink()
+    with writing(directory):
+        for old in killed:
+            old.unlink(missing_ok=True)
+
+
 @dataclass
 class Measured:
     """What a running drill has found: the seconds and keys of its restore, and the report of its verification."""
@@ -97,12 +135,13 @@ def recorded_drill(spec: ClusterSpec, place: Path) -> Iterator[Measured]:
         ApplyError: ``backup-not-written``.
     """
     measured = Measured()
-    if spec.backup is None or place.resolve() != Path(spec.backup.directory).resolve():
+    if spec.backup is None or not place.is_dir() or place.resolve() != Path(spec.backup.directory).resolve():
         yield measured
         return
     last = _read_drill(spec.name, place)
     try:
-        yield measured
+        with _running(spec.name, place):
+            yield measured
     except BaseException as error:
         why = f"{error.message} [{error.code}]" if isinstance(error, ShardwrightError) else f"it ended with {error!r}"
         with suppress(ApplyError):  # the drill's own error matters more

@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -84,3 +85,13 @@ def test_a_directory_that_hangs_does_not_hang_verify() -> None:
     with pytest.raises(ObservationError, match="gave no answer"):
         observe("cache", Path.cwd(), seconds=0.1)
     Path("cache.drill.json").write_text("")
+
+
+def test_a_drill_has_failed_when_it_is_killed_and_not_while_it_runs() -> None:
+    drill = "from shardwright.app.recovery import Path, _running\nwith _running('cache', Path()): input('runs\\n')"
+    with subprocess.Popen([sys.executable, "-c", drill], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        assert process.stdout.readline() == b"runs\n"
+        assert 'drill_failed{cluster="cache"} 0' in backup("", "metrics", ".").output
+        process.kill()
+    assert 'drill_failed{cluster="cache"} 1' in backup("", "metrics", ".").output
