@@ -156,11 +156,12 @@ def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple
     require_hosts(environment)
     from shardwright.platforms.hosts.control.check_storage import fsync_of, measure_host
     from shardwright.platforms.hosts.control.parallel import run_parallel
-    from shardwright.platforms.hosts.storage_verdict import judge
+    from shardwright.platforms.hosts.storage_verdict import judge, outage
 
     with host_access(environment) as access:
         found = run_parallel(lambda host: measure_host(access, host), environment.spec.hosts)
-    return tuple((state, tuple(judge(state, fsync_of(environment.spec)))) for states in found for state in states)
+    fsync = fsync_of(environment.spec)
+    return tuple((state, (*judge(state, fsync), *outage(state))) for states in found for state in states)
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from shardwright.platforms.hosts.data_directories import busy_mounts, data_on_nf
 from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.stale_mounts import lost_directories, remount_changes, stale_errors
 from shardwright.platforms.hosts.state import HostState, MountState
-from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse, with_wanted_export
+from shardwright.platforms.hosts.storage_verdict import StorageState, judge, outage, parse, verdict, with_wanted_export
 from shardwright.spec.mounts import StorageUse
 
 __all__ = ["sh"]
@@ -138,3 +138,21 @@ def test_only_a_process_in_the_data_directory_is_killed(tmp_path: Path) -> None:
 def test_a_directory_must_be_on_the_wanted_export(exported: Blueprint, source: str, codes: list[str]) -> None:
     state = StorageState("h1", "/var/lib/shardwright", StorageUse.BACKUP, replace(NFS, source=source))
     assert [finding.code for finding in judge(with_wanted_export(state, exported.mounts), "")] == codes
+
+
+@pytest.mark.parametrize(
+    ("use", "option", "said"),
+    [("data", "hard", "stops answering"), ("backup", "hard", "waits"), ("data", "soft", "lost")],
+)
+def test_an_outage_is_told_and_changes_no_verdict(use: str, option: str, said: str) -> None:
+    state = StorageState("h1", "/srv", StorageUse(use), replace(NFS, options=f"rw,{option}"))
+    (told,) = outage(state)
+    assert (said in told.message, verdict([told])) == (True, "good")
+    assert not [*outage(replace(state, mount=MountState("/dev/sda", "xfs", "rw")))]
+
+
+def test_a_file_system_without_inodes_is_unfit() -> None:
+    lines = ["mount\t/dev/sda\t/\text4\trw", "space\t9000 4096 5000 12", "end\t"]
+    state = parse("h1", "/srv", StorageUse.BACKUP, lines)
+    assert state is not None
+    assert verdict(judge(state, "")) == "unfit"

@@ -113,9 +113,26 @@ def judge(state: StorageState, fsync: str) -> Iterator[Finding]:
         yield Finding("storage-slow", severity, state.host, text, hint)
 
 
+def outage(state: StorageState) -> Iterator[Finding]:
+    """What happens when the NFS server goes away, by the options of the mount. To try it would stop the servers."""
+    if not state.on_nfs:
+        return
+    if {"soft", "softerr"} & {*state.mount.options.split(",")}:
+        effect = "soft: writes fail after a while, and those that were not synced are lost"
+    elif state.use is StorageUse.DATA:
+        effect = (
+            "hard: a server that writes stops answering, and goes on without loss when the export is back. "
+            "Replicas on the same NFS server stop, too"
+        )
+    else:
+        effect = "hard: whatever reads or writes backups there waits until the export is back"
+    text = f"if {state.mount.source} goes away, which was not tried: {state.path} is mounted {effect}"
+    yield Finding("nfs-outage", Severity.INFO, state.host, text, "try it in staging: stop the NFS server for a minute")
+
+
 def verdict(findings: Iterable[Finding]) -> str:
     """``good``; ``risky`` if there are only warnings; else ``unfit``."""
-    severities = {finding.severity for finding in findings}
+    severities = {finding.severity for finding in findings} - {Severity.INFO}
     return "unfit" if Severity.ERROR in severities else "risky" if severities else "good"
 
 
@@ -130,8 +147,8 @@ def _nfs(state: StorageState, where: str) -> Iterator[Finding]:
         yield Finding("storage-mount-options", Severity.WARNING, state.host, text, "mount it with nfsvers=4.1")
     if state.use is StorageUse.DATA:
         text = (
-            f"{where}: servers keep their data on NFS. They stop while its server does not answer, and replicas take "
-            "over. After its export was replaced, they refuse writes until it is mounted again"
+            f"{where}: servers keep their data on NFS. They stop while its server does not answer. "
+            "After its export was replaced, they refuse writes until it is mounted again"
         )
         yield Finding(
             "data-on-nfs", Severity.WARNING, state.host, text, "use local disks for data, and NFS for backups"

@@ -12,6 +12,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
 from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.preflight import blind_spot
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.stale_mounts import stale_errors
 from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse, with_wanted_export
@@ -31,6 +32,8 @@ def measure_host(access: HostAccess, host: HostSpec) -> tuple[StorageState, ...]
     inspection = HostInspection(host)
     access.look(inspection)
     blueprint, state = inspection.blueprint_and_state
+    if blind := blind_spot(host, blueprint, state):
+        raise blind
     for error in stale_errors(subject(host), blueprint, state):
         raise error
     places = [(blueprint.servers[0].data, StorageUse.DATA)]
@@ -56,7 +59,14 @@ def measure(
     """
     run = f'su -s /bin/sh -c "$SELF" {shlex.quote(blueprint.user.name)}' if blueprint.user else 'sh -c "$SELF"'
     settings = f"SW_DIRECTORY={shlex.quote(path)} SW_AGAIN={int(again)} SELF={shlex.quote(script_text('storage.sh'))}"
-    output = access.shell.read(host, f"export {settings}\n{run}\n", seconds=SECONDS)
+    try:
+        output = access.shell.read(host, f"export {settings}\n{run}\n", seconds=SECONDS)
+    except ObservationError as error:
+        if error.code != "host-too-slow":
+            raise
+        text = f"{subject(host)}: {path} gave no answer within {SECONDS} s"
+        hint = "repair its disk or file server, then run again; to see which, on the host: cat /proc/mounts"
+        raise ObservationError("storage-silent", text, hint=hint) from error
     state = parse(host.name, path, use, output.lines)
     if state is None:
         if any("No such file" in line or "can't cd" in line for line in output.errors):
