@@ -7,7 +7,7 @@ own their slots. So no server is stopped, no host needs extra servers, and the m
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -161,8 +161,7 @@ def write_backup(
     _save([step for step in plan.saves if step.node != keeper], plan.backup, context)
     alone = not replace and "serves-partial-data" not in context.allowed  # otherwise, there may be keys of clients
     require_none(missing_data(writers, functions, plan.backup.expiring, transport, exact=alone))
-    if changed := _primaries(session.mode.settled_shards(transport), transport).items() - before.items():
-        raise failed(f"{min(changed)[0]} has restarted, taken over, or evicted keys during the restore")
+    _require_unchanged(before, session, transport)
     ask(transport, keeper, END_RESTORE)
     _save([step for step in plan.saves if step.node == keeper], plan.backup, context)  # last, to omit the marker
 
@@ -173,30 +172,40 @@ def _primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, 
     return {name: (info.get("run_id", ""), number(info, "evicted_keys")) for name, info in infos.items()}
 
 
+def _require_unchanged(before: Mapping[str, tuple[str, int]], session: Session, transport: Transport) -> None:
+    if changed := before.items() - _primaries(session.mode.settled_shards(transport), transport).items():
+        raise failed(f"{min(changed)[0]} has restarted, been replaced, or evicted keys during the restore")
+
+
 def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
     """Write the keys of a single shard that the cluster lacks. Existing keys are kept, so clients can keep working.
 
-    Args:
-        session: the run's session.
-        source: the set.
-        name: name of the shard in the set.
-        server: see `local_engine`.
+    Until the end, a key notes that the restore has begun. For `server`, see `local_engine`.
 
     Raises:
-        ShardwrightError: the set has no such shard, the cluster is not whole, or rejects a key.
+        ShardwrightError: the set has no such shard, the cluster is not whole, or rejects or loses a key.
     """
-    snapshot = source.shard(name)
+    snapshot, option = source.shard(name), f" --shard {name}"
     with undisturbed(session) as context, local_engine(server) as program:
-        shards = session.mode.settled_shards(context.transport)
-        _require_memory(session, [snapshot], shards, context.transport, adds=True)
+        transport = context.transport
+        shards = session.mode.settled_shards(transport)
+        _require_memory(session, [snapshot], shards, transport, adds=True)
+        owners = [shard for shard in shards if shard.slots & snapshot.slots]
+        before = _primaries(owners, transport)
+        note = unfinished_restore(shards, transport) or source.backup.name + option
         with (
             _loaded(source, snapshot, program, shards, context) as reader,
             _writers(session, shards, replace=CONSENT in context.allowed) as writers,
         ):
+            ask(transport, note_keeper(shards), begin_restore(note))
             _write(snapshot, reader, writers, context)
+            if differing := [text for writer in writers for text in differing_samples(writer, reader, transport)]:
+                session.warn(f"{differing[0]}; that is right only if a client has changed it")
+        _require_unchanged(before, session, transport)
+        if note.endswith(option):  # the note of another restore must stay
+            ask(transport, note_keeper(shards), END_RESTORE)
         if (kept := session.environment.spec.persistence).save and not kept.aof:
-            saves = tuple(SaveSnapshot(shard.primary) for shard in shards if shard.slots & snapshot.slots)
-            _save(saves, source.backup, context)
+            _save([SaveSnapshot(shard.primary) for shard in owners], source.backup, context)
     return _step(snapshot)
 
 

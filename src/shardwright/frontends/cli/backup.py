@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -198,16 +200,21 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     """Deploy a new cluster with the data of a backup. Clients can't log in before all data is there.
 
     With --shard or --allow serves-partial-data, write into a cluster that runs. Clients see the keys arrive.
+    With --shard and --allow loses-shard, deploy first. With --allow adopts-mount, repair stale NFS mounts first.
     """
     from shardwright.app.pyinfra_data_options import read_options
     from shardwright.app.rebuild import CONSENT
     from shardwright.app.session import Options
     from shardwright.frontends.cli.hosts import deploy
+    from shardwright.model.wording import duration
 
     given = dict(word.partition("=")[::2] for word in more.pop("data"))
     allowed = ",".join(filter(None, (*allow, given.get("allow"))))
     given |= {name: str(value) for name, value in {"from_backup": place, "allow": allowed, **more}.items() if value}
     options = read_options(Options(), given)
+    began = time.monotonic()
+    if not dry:
+        _repair(environment, place, shard, options, given)
     if shard is None and CONSENT not in options.allow:
         data = [f"{name}={value}" for name, value in given.items()]
         click.get_current_context().invoke(deploy, environment=environment, dry=dry, limits=(), data=data)
@@ -215,7 +222,29 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     if shard is not None and dry:
         raise click.UsageError("--dry shows a restore of all shards: leave out --shard")
     with _session(environment, options, restores=True) as session:
-        click.echo(_restore_running(session, place, shard, more["server"], dry=dry))
+        said = _restore_running(session, place, shard, more["server"], dry=dry)
+    click.echo(said if dry else f"{said} ({duration(time.monotonic() - began)})")
+
+
+def _repair(environment: str, place: Path, shard: str | None, options: Options, given: dict[str, str]) -> None:
+    """Runs the command that gives up a lost shard or export, if that is allowed, and the backup can replace it."""
+    from shardwright.app.rebuild import CONSENT
+    from shardwright.app.restore import open_backup
+    from shardwright.storage.control.backup_directory import find_set
+
+    if shard is not None and "loses-shard" in options.allow:
+        names = sorted(given.keys() - {"from_backup", "identity", "server", "signers"})
+        words = ["deploy", environment, *(f"--data={name}={given[name]}" for name in names)]
+    elif shard is None and "adopts-mount" in options.allow and CONSENT not in options.allow:
+        words = ["storage", "remount", environment, *(f"--allow={name}" for name in options.allow)]
+    else:
+        return
+    source = open_backup(find_set(place, read_environment(find_file(environment)).spec.name), options)
+    if shard is not None:
+        source.shard(shard)
+    if code := subprocess.call([sys.executable, "-P", "-m", "shardwright.frontends.cli", *words]):
+        click.echo("nothing was restored; fix that, then run the same restore again", err=True)
+        sys.exit(code)
 
 
 def _restore_running(session: Session, place: Path, shard: str | None, server: Path | None, *, dry: bool) -> str:

@@ -95,6 +95,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         succeed,
         early,
         restart_idle_phase(topology, state),
+        functions_phase(state, prepare),
         prepare,
         introduce,
         force_full_resync_phase(state, (*gathering, drained)),
