@@ -6,6 +6,7 @@ A guest is slow where the machine is busy. So it runs the scripts of a deploy th
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -92,6 +93,7 @@ def nfs(lab: Lab) -> Iterator[NfsServer]:
     with NfsServer(lab.home / "nfs", network.gateway) as server:
         (server.directory / "h1").mkdir()
         yield server
+    shutil.rmtree(server.home)
 
 
 def test_data_on_nfs_has_the_right_owner_and_a_mark_of_its_export(lab: Lab, nfs: NfsServer, tmp_path: Path) -> None:

@@ -266,6 +266,12 @@ class Machine:
         run("cp", "-a", f"/proc/{leader}/root{path}/.", folder)
         run(sys.executable, "-c", MOUNT_ACROSS, folder, leader, path)
 
+    def share(self, folder: Path, path: str) -> None:
+        """Let the running host read `folder` of this machine as `path`, until it stops."""
+        self.exec(["mkdir", "-p", path])
+        run(sys.executable, "-c", MOUNT_ACROSS, folder, self.entry()[2], path)
+        self.exec(["mount", "-o", "remount,bind,ro", path])
+
     def _cleanup(self) -> None:
         for group in self._cgroups():
             _empty_cgroup(group)
