@@ -100,7 +100,7 @@ class KubernetesLab:
             worker.start_agents(node, kubeconfig)
         self.kubectl("apply", "-f", "-", stdin=filled("objects.yaml", {"DNS": control.network.service(10)}))
         for node in workers:
-            self._wait_ready(node, "")
+            self.wait_ready(node, "")
         ready = ("rollout", "status", "deployment/coredns", f"--timeout={READY_LIMIT:g}s")
         self.kubectl("--namespace=kube-system", *ready, timeout=READY_LIMIT + 10)
 
@@ -136,7 +136,7 @@ class KubernetesLab:
         known = self._ready(found)
         worker.start_containerd(found)
         worker.start_agents(found, self.kubeconfig.read_text())
-        self._wait_ready(found, known)
+        self.wait_ready(found, known)
 
     def restart_api(self) -> None:
         """Kill the API server and start it again. It takes a few seconds until it answers."""
@@ -186,7 +186,7 @@ class KubernetesLab:
         """The output of kubectl; empty if it fails."""
         return run(*self.kubectl_command(*words), check=False).stdout.strip()
 
-    def _wait_ready(self, node: Node, known: str) -> None:
+    def wait_ready(self, node: Node, known: str) -> None:
         """Wait until the kubelet reports the node as Ready again. `known` is the time of its last report."""
         node.wait("to be Ready", lambda: self._ready(node) not in ("", known), "kubelet")
 

@@ -60,8 +60,13 @@ class ClusterNetwork:
         """The name of a node's network namespace and cgroups."""
         return f"{self.bridge}-n{number}"
 
-    def _port(self, number: int) -> str:
+    def port(self, number: int) -> str:
+        """The network interface of a node on the bridge."""
         return f"{self.bridge}n{number}"
+
+    def hardware_address(self, number: int) -> str:
+        """The MAC address of a guest; 0 is the bridge."""
+        return f"02:53:4b:{self.index:02x}:00:{number:02x}"
 
     # --- effects -------------------------------------------------------------------------------
 
@@ -69,7 +74,8 @@ class ClusterNetwork:
         """Create the bridge, and the namespaces of the control plane and the nodes."""
         run("ip", "link", "add", self.bridge, "type", "bridge", "forward_delay", "0")
         run("ip", "address", "add", f"{self.prefix}.0.1/24", "dev", self.bridge)
-        run("ip", "link", "set", self.bridge, "up")
+        # Without an address of its own, a bridge takes the lowest of its ports. That may change when a guest joins.
+        run("ip", "link", "set", self.bridge, "address", self.hardware_address(0), "up")
         for number in range(nodes + 1):
             self._plug(number, nodes)
         for number in range(1, nodes + 1):
@@ -77,7 +83,7 @@ class ClusterNetwork:
         self.route_services(1)
 
     def _plug(self, number: int, nodes: int) -> None:
-        space, port = self.unique(number), self._port(number)
+        space, port = self.unique(number), self.port(number)
         run("ip", "netns", "add", space)
         run("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", space)
         run("ip", "link", "set", port, "master", self.bridge, "up")
@@ -107,7 +113,7 @@ class ClusterNetwork:
         Links are deleted first, because they would outlive their namespaces for a moment.
         """
         for number in self.present():
-            run("ip", "link", "delete", self._port(number), check=False)
+            run("ip", "link", "delete", self.port(number), check=False)
             run("ip", "netns", "delete", self.unique(number))
         if Path(f"/sys/class/net/{self.bridge}").exists():
             run("ip", "link", "delete", self.bridge)

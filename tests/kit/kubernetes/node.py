@@ -24,6 +24,8 @@ START_LIMIT = 60.0
 class Node:
     """Controls one node: n1, n2, ..., or the control plane, which has the number 0."""
 
+    start_limit = START_LIMIT
+
     def __init__(self, home: Path, build: Path, network: ClusterNetwork, number: int) -> None:
         self.name = f"n{number}" if number != CONTROL_PLANE else "control-plane"
         self.home, self.build, self.network, self.number = home / self.name, build, network, number
@@ -106,7 +108,7 @@ class Node:
     def wait(self, what: str, condition: Callable[[], bool], program: str) -> None:
         """Wait for a condition. If it fails, the error has the end of the log of `program`."""
         try:
-            wait_for(condition, START_LIMIT, f"{self.name}: {what}", interval=0.1)
+            wait_for(condition, self.start_limit, f"{self.name}: {what}", interval=0.1)
         except LabError as late:
             raise LabError(f"{late}; {self.log(program)} ends with:\n{last_lines(self.log(program))}") from None
 

@@ -14,10 +14,9 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Protocol
 
 from tests.kit.lab.common import LabError, install_tools, run, wait_for
-from tests.kit.lab.lab import LabHost
-from tests.kit.lab.network import Network
 from tests.kit.lab.root import missing_tools
 
 TOOLS = {
@@ -49,6 +48,7 @@ hostname {name}
 ip link set lo up
 ip address add {address}/24 dev vec0
 ip link set vec0 up
+pivot_root . mnt # containers can not start below a mere chroot
 exec chroot . /bin/sh -c '
   modprobe nfsv4
   while :; do
@@ -72,6 +72,23 @@ exec /sbin/init
 """
 
 
+class Network(Protocol):
+    """The network of a lab of hosts, or of a Kubernetes lab."""
+
+    @property
+    def bridge(self) -> str:
+        """The bridge device."""
+
+    def address(self, number: int) -> str:
+        """The address of a machine."""
+
+    def port(self, number: int) -> str:
+        """Its network interface on the bridge."""
+
+    def hardware_address(self, number: int) -> str:
+        """Its MAC address."""
+
+
 def install_guest_tools() -> None:
     """Install the kernel, the NFS client and the NFS server, if they are missing."""
     if missing := missing_tools(TOOLS):
@@ -88,7 +105,7 @@ def user_mode_linux(home: Path, network: Network, number: int, words: str) -> It
     run("ip", "tuntap", "add", port, "mode", "tap")
     run("ip", "link", "set", port, "master", network.bridge, "up")
     net = f"vec0:transport=tap,ifname={port},depth=64,gro=1,mac={network.hardware_address(number)}"
-    words = f"umid={port} {net} mem=768M {words} con=null con0=null,fd:1 console=tty0 quiet"
+    words = f"umid={port} {net} {words} con=null con0=null,fd:1 console=tty0 quiet"
     with (home / "console.log").open("wb") as log:
         kernel = subprocess.Popen(
             ["taskset", "-c", str(cpus[number % len(cpus)]), "linux.uml", *words.split()],
@@ -131,6 +148,8 @@ def own_kernel(host: LabHost, *packages: str) -> Iterator[None]:
 class Guest:
     """A guest in a lab's network. Use it as a context manager: at its end, nothing is left of it."""
 
+    memory = "768M"
+
     def __init__(self, home: Path, network: Network, number: int, disk: Path | None = None) -> None:
         """`disk` is an image that the guest sees as /dev/ubda."""
         self.home, self.network, self.number, self.disk = home, network, number, disk
@@ -148,7 +167,7 @@ class Guest:
             text = text.replace(f"{{{name}}}", value)
         init.write_text(text)
         init.chmod(0o755)
-        words = f"root=/dev/root rootfstype=hostfs rootflags=/ ro init={init}" + (
+        words = f"mem={self.memory} root=/dev/root rootfstype=hostfs rootflags=/ ro init={init}" + (
             f" ubd0={self.disk}" if self.disk else ""
         )
         with ExitStack() as stack:
