@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import random
 import secrets
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.environments import CANARY, logs_in
+from tests.kit.environments import CANARY, SHARDWRIGHT, logs_in
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, pods_of
 
@@ -66,3 +67,14 @@ def test_new_pods_get_a_backup_and_no_client_sees_half_of_it(source: Pods, targe
     assert not logs_in(target.address(), 6379, CANARY)
     expect(target, 0, "300 keys of saved-", "restore", "--from", "sets")
     assert has_all_keys(target)
+
+
+def test_the_api_server_accepts_the_cron_jobs_for_restricted_pods(target: Pods) -> None:
+    """Pod Security only warns about a CronJob whose pods it would reject."""
+    target.write(SMALL, ("persistence:", "backup: {to: /backups}\npersistence:"))
+    words = [str(SHARDWRIGHT), "backup", "schedule", ".", "--image", "tools:1", "--out", "jobs"]
+    subprocess.run(words, cwd=target.directory, check=True, timeout=60)
+    target.kubectl("label", "namespace", target.space, "pod-security.kubernetes.io/warn=restricted")
+    strictly = ("--dry-run=server", "--validate=strict", "--warnings-as-errors", "--output=name")
+    made = target.kubectl("apply", *strictly, f"--filename={target.directory / 'jobs'}")
+    assert sorted(made.split()) == ["cronjob.batch/saved-backup", "cronjob.batch/saved-drill"]
