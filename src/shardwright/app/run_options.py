@@ -12,6 +12,7 @@ from shardwright.model.drill import DrillKind
 CONSENTS = frozenset(
     {
         "adopts-mount",
+        "adopts-volume",
         "closes-used-port",
         "databases-hold-keys",
         "deletes-volumes",

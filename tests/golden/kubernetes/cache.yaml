@@ -1,4 +1,4 @@
-# Gives the pods their names. Lists them before they are ready: they must find each other to become ready.
+# Gives the pods their names. Lists them before they are ready: they must find each other to become so.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,7 @@ spec:
     - {name: client, port: 6379, targetPort: client, protocol: TCP}
     - {name: bus, port: 16379, targetPort: bus, protocol: TCP}
 ---
-# For clients: any pod that is ready. Clients discover the other pods from it.
+# For clients: any pod that is ready. They learn the others from it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -226,8 +226,30 @@ data:
         }
     fi
 
-    # Peers know this pod by the address of its own Service, which stays when the pod gets another address. The kubelet passes
-    # it to the container in this variable.
+    # A mark in the data directory names its pod as NAMESPACE/POD. A directory without one is new, or older than marks.
+    own_volume() { # DIRECTORY
+        # cluster.yml need not name the namespace. The kubelet writes it into the first search domain.
+        space=$(sed -n 's/^search \([^. ]*\)\.svc\..*/\1/p' /etc/resolv.conf)
+        mark=$1/.shardwright-pod found=
+        [ ! -e "$mark" ] || found=$(cat "$mark") || exit 78
+        [ "$found" != "$space/$HOSTNAME" ] || return 0
+        [ -z "$found" ] || adopt_volume "$1"
+        echo "$space/$HOSTNAME" >"$mark.new" && mv -f "$mark.new" "$mark" || exit 78
+    }
+
+    adopt_volume() { # DIRECTORY
+        case " $(cat /etc/shardwright/adopts-volume 2>/dev/null) " in
+        *" $HOSTNAME "*) echo "shardwright: taking over the data of $found" >&2 ;;
+        *)
+            echo "shardwright: [volume-of-another] its volume has the data of $found, wanted $space/$HOSTNAME;" \
+                "hint: shardwright explain volume-of-another" >&2
+            exit 78
+            ;;
+        esac
+    }
+
+    # Peers know this pod by the address of its own Service, which stays when the pod gets another address. The kubelet tells it
+    # to the container by this variable.
     write_conf() {
         service=$(printf '%s_SERVICE_HOST' "$HOSTNAME" | tr 'a-z-' 'A-Z_')
         eval "address=\${$service-}"
@@ -243,15 +265,16 @@ data:
         } >"$conf.new" && mv -f "$conf.new" "$conf"
     }
 
-    ask() { # sets `said`; after a password change, a healthy server may refuse our password
+    ask() { # sets `said`; a server whose password changed meanwhile refuses ours, and serves
         secret=
         [ ! -f "$passwords" ] || secret=$(login_of "$passwords")
-        talk localhost "$port" 'INFO replication' PING || true
+        talk localhost "$port" PING || true
     }
 
     case ${1-} in
     start)
         mkdir -p /data/$port /data/run/$port
+        own_volume /data/$port
         write_conf
         exec sh /etc/shardwright/guard.sh start "$port"
         ;;
@@ -259,13 +282,12 @@ data:
         write_conf
         exec sh /etc/shardwright/guard.sh handover "$port"
         ;;
-    live) # any answer: a restart does not help a server that is loading or refuses writes
+    live) # any answer: who loads its data or refuses writes is not helped by a restart
         ask
         printf '%s\n' "$said" | grep -q '^[-+]' || exit 1
         ;;
-    ready) # a drain takes the next pod when this one is ready, so a replica must have had a whole copy since its start
+    ready)
         ask
-        case $said in *master_link_down_since_seconds:-1*) exit 1 ;; esac
         printf '%s\n' "$said" | grep -q '^+PONG\|^-NOAUTH' || exit 1
         ;;
     esac
@@ -296,7 +318,7 @@ spec:
       ports:
         - {port: bus, protocol: TCP}
 ---
-# One for all pods: a drain evicts in parallel, and a budget for each shard would allow evicting all primaries at once.
+# One for all pods: a drain evicts in parallel, and a budget for each shard would let all primaries go at once.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -326,7 +348,7 @@ metadata:
 spec:
   serviceName: cache-nodes
   replicas: 2
-  # All at once: after an outage, no pod can wait for another to be ready.
+  # All at once: after an outage none can wait for another to be ready.
   podManagementPolicy: Parallel
   # A change reaches a pod when shardwright deletes it, after a replica took over. Kubernetes would restart all shards at once.
   updateStrategy: {type: OnDelete}
@@ -366,7 +388,7 @@ spec:
                   app.kubernetes.io/instance: cache
                   shardwright/shard: shard-1
       topologySpreadConstraints:
-        # Spread the cluster's pods over hosts, and the shard's members over zones, as evenly as possible.
+        # Pods of the cluster over hosts, and members of the shard over zones, as evenly as there is room.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
@@ -388,9 +410,9 @@ spec:
           ports:
             - {name: client, containerPort: 6379, protocol: TCP}
             - {name: bus, containerPort: 16379, protocol: TCP}
-          # If a server fails to start, `kubectl describe pod` shows the end of its log.
+          # The last words of a server that does not start are kept where `kubectl describe pod` shows them.
           terminationMessagePolicy: FallbackToLogsOnError
-          # A crashed primary may first ask whether a replica has newer data.
+          # A crashed primary may first ask its shard who has newer data.
           startupProbe:
             exec: {command: [sh, /etc/shardwright/pod.sh, live]}
             periodSeconds: 1

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Protocol
 
 from tests.kit.lab.common import LabError, install_tools, run, wait_for
+from tests.kit.lab.lab import LabHost
 from tests.kit.lab.root import missing_tools
 
 TOOLS = {

@@ -112,3 +112,28 @@ def test_a_mirror_or_digest_that_a_webhook_added_is_no_other_image() -> None:
     found = PodState("p", "u", "s", "n", True, False, "r", "mirror.example/hub/valkey/valkey:9.1@sha256:ab")
     wanted = ("valkey/valkey:9.1", "valkey/valkey:9.1@sha256:ab", "valkey/valkey:9.1@sha256:cd", "valkey/valkey:9.2")
     assert [found.has_image(image) for image in wanted] == [True, True, False, False]
+
+
+def test_a_failed_pod_that_is_slow_to_go_does_not_end_the_wait_for_its_successor() -> None:
+    old = pod({"waiting": {"reason": "CrashLoopBackOff"}}, KILLED)
+    old["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    with api_server() as there:
+        clock = VirtualClock()
+        there.put(f"{SPACE}/pods/one-0", old)
+        clock.after(6, lambda: there.put(f"{SPACE}/pods/one-0", pod({"running": {}}, {})))
+        wait = PodWait(Api(there.login, "", clock), clock, "cache", lambda *_: None)
+        assert wait.until_running(["one-0"])["one-0"].running
+
+
+def test_a_pod_that_runs_for_a_moment_and_refuses_its_volume_is_reported() -> None:
+    brief = pod({"running": {}}, {})
+    brief["status"]["containerStatuses"][0] |= {"containerID": "c", "started": False}
+    refusing = pod({"terminated": {"message": "shardwright: [volume-of-another] data of a/b; hint: explain"}}, {})
+    with api_server() as there:
+        clock = VirtualClock()
+        there.put(f"{SPACE}/pods/one-0", brief)
+        clock.after(3, lambda: there.put(f"{SPACE}/pods/one-0", refusing))
+        wait = PodWait(Api(there.login, "", clock), clock, "cache", lambda *_: None)
+        with pytest.raises(ShardwrightError, match="data of a/b") as refused:
+            wait.until_running(["one-0"], checked=True)
+    assert "allow=adopts-volume" in refused.value.hint

@@ -9,6 +9,8 @@ from typing import Any
 
 Object = Mapping[str, Any]
 HOPELESS = {
+    "VolumeOfAnother": "give the pod its own volume (kubectl get pv); or, if the pod that wrote the data is gone for "
+    "good, take the data over: --data allow=adopts-volume",
     "ErrImageNeverPull": "load the image onto that node",
     "InvalidImageName": "correct kubernetes.image",
     "CreateContainerConfigError": "kubectl describe pod {pod}",
@@ -63,6 +65,7 @@ class PodState:
         words: the message of the API or the server about that.
         stopped: the other containers that should run, and do not.
         created: when it was created, as in RFC 3339.
+        starting: the ID of the server's container, if that runs and has not answered a probe yet.
     """
 
     name: str
@@ -78,6 +81,7 @@ class PodState:
     words: str = ""
     stopped: tuple[StoppedContainer, ...] = ()
     created: str = ""
+    starting: str = ""
 
     def has_image(self, wanted: str) -> bool:
         """Whether the pod was made with this image. Admission webhooks may have added a mirror or a digest."""
@@ -111,6 +115,7 @@ def pod_state(pod: Object) -> PodState:
         words=words,
         stopped=stopped,
         created=meta.get("creationTimestamp") or "",
+        starting=server.get("containerID", "") if "running" in state and not server.get("started") else "",
     )
 
 
@@ -129,6 +134,8 @@ def _why(server: Object, status: Object) -> tuple[str, str]:
         return "OOMKilled", "it used more memory than its limit"
     waiting = state.get("waiting") or {}
     said = (ended.get("message") or "").strip()
+    if "[volume-of-another]" in said:
+        return "VolumeOfAnother", said.removeprefix("shardwright: ").partition("; hint: ")[0]
     if "terminated" in state and server.get("restartCount"):
         return "CrashLoopBackOff", said
     if waiting.get("reason") and waiting["reason"] not in ("ContainerCreating", "PodInitializing"):

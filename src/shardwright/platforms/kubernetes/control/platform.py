@@ -35,14 +35,17 @@ from shardwright.platforms.kubernetes.control.stale_containers import (
 )
 from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.volumes import (
+    adopting_pods,
     check_class,
     growing_volumes,
+    has_new_volume,
     label_unused,
     read_claims,
     refuse_other_mode,
     refuse_second_cluster,
     resized_claims,
     used_claims,
+    with_volume_consent,
 )
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods, selector
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
@@ -55,6 +58,7 @@ from shardwright.platforms.kubernetes.manifests import (
 )
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
+from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.port_change import refuse_port_change
 from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.appendonly import appendonly_of
@@ -177,10 +181,7 @@ class KubernetesPlatform:
         self._progress = progress
         pods = read_pods(self.api, self.spec.name)
         if self.creates_pods:
-            members = self._bring()
-            returning = [f"{set_name(self.spec.name, shard)}-{n}" for shard in members for n in range(members[shard])]
-            removed = all(pod.leaving for pod in pods.values())
-            pods = self._wait.until_running(returning if removed else self._pod_names)
+            pods = self._bring()
         elif not pods:
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
@@ -270,8 +271,8 @@ class KubernetesPlatform:
 
         return PodWait(self.api, self.clock, self.spec.name, tell)
 
-    def _bring(self) -> Mapping[str, int]:
-        """Update the nodes and the objects, unless any is refused. Returns the number of pods of each shard."""
+    def _bring(self) -> dict[str, PodState]:
+        """Update the nodes and the objects, unless any is refused. Then wait for the pods."""
         claims, pods = read_claims(self.api, self.spec), read_pods(self.api, self.spec.name)
         refuse_other_mode(self.spec, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
@@ -287,13 +288,27 @@ class KubernetesPlatform:
             wanted = self._manifests(wanted_members(self.spec))
             compare(self.api, (m for m in wanted if m.kind == "StatefulSet"), self.allowed)
         made = self._manifests(members, self._appendonly)
-        changes = compare(self.api, (*resized_claims(self.spec, claims), *made), self.allowed)
+        names = self._pod_names
+        if all(pod.leaving for pod in pods.values()):  # after a removal, surplus pods start, too
+            names = [f"{set_name(self.spec.name, shard)}-{n}" for shard in members for n in range(members[shard])]
+        adopting = adopting_pods(names, pods, self.allowed)
+        objects = (*resized_claims(self.spec, claims), *with_volume_consent(made, adopting))
+        changes = compare(self.api, objects, self.allowed)
         self._written += fence(self.api, pods, self.allowed)
         self._written += self.prepare()
         self._written += label_unused(self.api, claims, self._pod_names, add=False)
         self._apply(changes)
-        self._wait.until_observed()
-        return members
+        try:
+            self._wait.until_observed()
+            for name in pods.keys() & adopting:  # only a new pod reads the consent at once
+                self.api.delete("Pod", name, pods[name].uid)
+            pods = self._wait.until_running(names, checked=bool(claims))
+            if claims or all(map(has_new_volume, read_claims(self.api, self.spec).values())):
+                return pods
+            return self._wait.until_running(names, checked=True)
+        finally:
+            if adopting:
+                self._write(m for m in made if m.kind == "ConfigMap")
 
     def _manifests(self, members: Mapping[str, int], appendonly: str = "") -> tuple[Manifest, ...]:
         own = self._own_certificates

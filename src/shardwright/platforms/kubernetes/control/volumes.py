@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.consent import missing_consent
@@ -17,11 +18,13 @@ from shardwright.platforms.kubernetes.control.api import Api, Object, Status, if
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim, pods_of, wanted_members
 from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
+from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.static_volumes import static_volumes
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.quantity import bytes_of_quantity
 
+CONSENT = "adopts-volume"
 GONE_LIMIT = 60.0
 """Time limit in seconds for Kubernetes to delete a StatefulSet. It usually takes less than a second."""
 UNUSED = "shardwright/unused"
@@ -81,6 +84,23 @@ def refuse_other_mode(spec: ClusterSpec, claims: Collection[str]) -> None:
             text,
             hint="restore the previous mode in cluster.yml; or give the new deployment another name",
         )
+
+
+def has_new_volume(claim: Object) -> bool:
+    """Whether a provisioner made the volume for this claim. It names the volume after the claim's ID."""
+    return bool(claim["spec"].get("volumeName") == f"pvc-{claim['metadata']['uid']}")
+
+
+def adopting_pods(names: Iterable[str], pods: Mapping[str, PodState], allowed: Collection[str]) -> list[str]:
+    """The pods that may take over the data of others: with ``adopts-volume``, those whose servers do not answer."""
+    serving = {pod.name for pod in pods.values() if pod.running and not pod.starting and not pod.leaving}
+    return [name for name in names if name not in serving] if CONSENT in allowed else []
+
+
+def with_volume_consent(made: Iterable[Manifest], pods: Collection[str]) -> Iterator[Manifest]:
+    """List these pods in the ConfigMap. The deploy removes the list after their start, or else the next deploy."""
+    line = f"  {CONSENT}: {' '.join(pods)}\n" if pods else ""
+    return (replace(one, text=one.text + line) if one.kind == "ConfigMap" else one for one in made)
 
 
 def resized_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[Manifest]:

@@ -20,6 +20,8 @@ LIMIT = 300.0
 """Time limit in seconds for pods to run. This may include adding nodes, creating volumes and pulling images."""
 GRACE = 4.0
 """After this many seconds, the wait ends early if a pod has a problem that does not go away by waiting."""
+CHECK_LIMIT = 15.0
+"""A container that has run for this many seconds has accepted its volume, even if its server does not answer yet."""
 OBSERVED_LIMIT = 30.0
 """Time limit in seconds for Kubernetes to process a changed StatefulSet. It usually takes a tenth of a second."""
 Tell = Callable[[str, int, int], object]
@@ -64,23 +66,30 @@ class PodWait:
     def __init__(self, api: Api, clock: Clock, cluster: str, tell: Tell) -> None:
         self._api, self._clock, self._cluster, self._tell = api, clock, cluster, tell
 
-    def until_running(self, names: Collection[str], *, but: Mapping[str, str] | None = None) -> dict[str, PodState]:
+    def until_running(
+        self, names: Collection[str], *, but: Mapping[str, str] | None = None, checked: bool = False
+    ) -> dict[str, PodState]:
         """Wait until all of these pods run. Returns all pods of the cluster.
 
         Args:
             names: names of the pods.
             but: old pods that are being replaced and don't count, as uid by name.
+            checked: also wait until they have accepted their volumes. A pod that refuses its volume runs for a moment.
 
         Raises:
             ApplyError: ``pods-not-running``, with the reason for each pod.
         """
         began, old = self._clock.now(), but or {}
+        since: dict[str, float] = {}
         while True:
             pods = read_pods(self._api, self._cluster)
             missing = [n for n in names if not _runs(pods.get(n), old.get(n, ""))]
+            waited = self._clock.now() - began
+            if checked and not missing:
+                starting = (pods[n] for n in names if pods[n].starting)
+                missing = [p.name for p in starting if waited - since.setdefault(p.starting, waited) < CHECK_LIMIT]
             if not missing:
                 return pods
-            waited = self._clock.now() - began
             stuck = [pods[n] for n in missing if n in pods and pods[n].reason and not pods[n].leaving]
             replaced = self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}
             reasons = self._reasons(missing, pods, waited) | replaced
@@ -155,7 +164,7 @@ def _why(pod: PodState | None) -> tuple[str, str]:
     """Why a pod does not run, according to its own state."""
     if pod is None:
         return "", ""
-    if pod.leaving and not pod.reason:
+    if pod.leaving:  # why it failed says nothing about the pod that replaces it
         return "Terminating", f"it has not ended on node {pod.node}"
     if pod.running and pod.stopped:
         return pod.stopped[0].reason, f"its {pod.stopped[0].name} does not run. {pod.stopped[0].words}".strip()
