@@ -13,7 +13,7 @@ rules:
     verbs: [get, list, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, delete]
+    verbs: [list, patch, delete] # patch: an annotation makes the kubelet update changed passwords at once
   - apiGroups: [""]
     resources: [pods/portforward]
     verbs: [get, create]

@@ -57,13 +57,6 @@ def pods(environment: Pods) -> Pods:
     return environment
 
 
-def text_of(file: Path) -> str:
-    try:
-        return file.read_text()
-    except OSError:  # the process has ended
-        return ""
-
-
 def test_an_image_that_no_node_has_and_a_quota_are_named_and_once_corrected_forgotten(environment: Pods) -> None:
     """The volumes are on the disks of the nodes: the next test sees whether those of a shard are apart."""
     environment.kubectl("create", "quota", "small", "--hard=pods=3")
@@ -142,12 +135,9 @@ def test_a_killed_primary_loses_no_confirmed_write(pods: Pods) -> None:
         assert client.execute_command("WAIT", 1, 5000, target_nodes=primary) == 1
         services = json.loads(pods.kubectl("get", "services", "--output=json"))["items"]
         (name,) = (s["metadata"]["name"] for s in services if s["spec"]["clusterIP"] == primary.host)
-    path = "--output=jsonpath={.status.containerStatuses[0].containerID}"
-    container = pods.kubectl("get", "pod", name, path).rpartition("/")[2]
-    inside = [p.parent for p in Path("/proc").glob("[0-9]*/cgroup") if container in text_of(p)]
-    (server,) = (p for p in inside if text_of(p / "comm").startswith("valkey"))  # others are probes
-    os.kill(int(server.name), signal.SIGKILL)
-    wait_for(lambda: "1" in pods.kubectl("get", "pod", name, path.replace("containerID", "restartCount")))
+    os.kill(pods.pid(name), signal.SIGKILL)
+    restarts = "--output=jsonpath={.status.containerStatuses[0].restartCount}"
+    wait_for(lambda: "1" in pods.kubectl("get", "pod", name, restarts))
     wait_for(pods.whole)
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
         assert client.get(key) == b"1"
@@ -274,8 +264,12 @@ def test_users_replace_the_one_password_and_outlive_a_restart(pods: Pods) -> Non
     code, said = pods.run("deploy")
     assert (code, pods.uids() == old, "can4ry-" in said) == (0, True, False), said
     for name in names:
-        pods.kubectl("exec", name, "--", "sh", "-c", "kill 1")
+        os.kill(pods.pid(name), signal.SIGTERM)
+    restarts = "--output=jsonpath={.items[*].status.containerStatuses[0].restartCount}"
+    wait_for(lambda: "0" not in pods.kubectl("get", "pods", restarts).split())
     wait_for(lambda: all(answers(pods, name) == [*AS_USERS, "NOAUTH"] for name in names))
+    pods.await_ready()
+    assert pods.run("deploy")[0] == 0  # if a replica took over meanwhile, this may spread the primaries again
     before = pods.written()
     code, said = pods.run("deploy")
     assert (code, "nothing was changed" in said) == (0, True), said

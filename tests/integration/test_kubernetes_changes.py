@@ -21,7 +21,7 @@ from tests.kit.environments import CANARY, NEXT, ROOT
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, wait_for
-from tests.kit.sentinel_pods import SentinelPods, import_redis_7
+from tests.kit.sentinel_pods import import_redis_7
 from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
@@ -232,7 +232,7 @@ def test_another_port_is_refused_and_so_is_a_removal_of_keys_that_are_only_in_me
     pods.write(ZONES, ("engine:", "port: 6380\nengine:"))
     code, said = pods.run("deploy")
     assert (code, "[pod-port-changed]" in said) == (4, True), said
-    pods.write(ZONES, ('save: ["3600 1"]', "save: []"))
+    pods.write(ZONES, ('save: ["3600 1"]', "save: []"), ("engine:", "replicas: 0\nengine:"))
     code, said = pods.run("remove", "--data", "allow=stops-servers")
     assert (code, "only in memory" in said) == (4, True), said
     assert "delete PersistentVolumeClaim" in pods.run("remove", "--dry", "--data", "confirm_data=cache")[1]
@@ -257,7 +257,7 @@ def test_probes_notice_a_replica_without_a_copy_and_a_server_that_hangs(pods: Po
     finally:
         primary.execute_command("ACL", "SETUSER", "default", "+@all")
     pods.await_ready()
-    os.kill(server := SentinelPods(pods).pid(name), signal.SIGSTOP)
+    os.kill(server := pods.pid(name), signal.SIGSTOP)
     try:
         assert probes() == ["1", "1"]
     finally:
@@ -266,12 +266,16 @@ def test_probes_notice_a_replica_without_a_copy_and_a_server_that_hangs(pods: Po
 
 @pytest.mark.long
 def test_a_removed_cluster_comes_back_with_fewer_shards_and_all_keys(environment: Pods, tmp_path: Path) -> None:
-    """The deploys connect to the servers directly."""
+    """With another port, it would start empty. The deploys connect to the servers directly."""
     direct, keys = ("  storage:", "  access: direct\n  storage:"), {f"key{n}": str(n) for n in range(200)}
     with pods_of(environment.lab, tmp_path, environment.image, "fewer") as pods:
         deploy(pods, direct, ("engine:", "shards: 4\nengine:"))
         with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
             client.mset_nonatomic({**keys})
+        assert pods.run("remove", "--data", "allow=stops-servers")[0] == 0
+        pods.write(ZONES, ("engine:", "port: 6380\nengine:"))
+        code, said = pods.run("deploy")
+        assert (code, "[pod-port-changed]" in said) == (5, True), said
         assert pods.run("remove", "--data", "allow=stops-servers")[0] == 0
         deploy(pods, direct)
         assert (sizes(pods), lost_writes(pods.address(), keys), unused(pods)) == ({(3, 6)}, 0, ["4-0", "4-1"])
@@ -289,5 +293,5 @@ def test_refused_objects_and_pods_without_a_place_are_named(environment: Pods, t
         with pods.start("deploy") as process:
             assert any('"missing" not found' in line for line in process.stdout or ())
             process.kill()
-        code, said = pods.run("status")
+        code, said = pods.run("verify")
         assert (code > 0, "ProvisioningFailed" in said, "storageClassName" in said) == (True, True, True), said

@@ -161,10 +161,10 @@ def test_a_killed_primary_is_replaced_without_dns_and_loses_no_confirmed_write(h
     def dns(verb: str) -> None:
         for name in ha.names:
             rule = ["iptables", verb, "OUTPUT", "-p", "udp", "-j", "DROP"]
-            subprocess.run(["nsenter", "--net", f"--target={ha.pid(name)}", *rule], check=True)
+            subprocess.run(["nsenter", "--net", f"--target={ha.pods.pid(name)}", *rule], check=True)
 
     dns("--append")
-    os.kill(ha.pid(old), signal.SIGKILL)
+    os.kill(ha.pods.pid(old), signal.SIGKILL)
     assert (ha.primary() != old, everywhere(ha, "killed")) == (True, True)
     dns("--delete")
 
@@ -174,7 +174,7 @@ def test_a_primary_that_lost_its_volume_does_not_empty_the_replicas(ha: Sentinel
     """Its container is back long before the Sentinels would miss it."""
     old = confirmed(ha, "emptied")
     ha.pods.shell(old, "rm -r /data/6379 /data/run/6379")
-    os.kill(ha.pid(old), signal.SIGKILL)
+    os.kill(ha.pods.pid(old), signal.SIGKILL)
     assert (ha.primary() != old, everywhere(ha, "emptied")) == (True, True)
 
 
@@ -253,7 +253,7 @@ def test_tls_with_a_new_password_and_a_new_certificate(empty: SentinelPods) -> N
             ha.at("cache-server-0", port).ping()
     ha.login["password"] = WORDS["next"]
     hands_over(ha)
-    os.kill(ha.pid(confirmed(ha, "killed")), signal.SIGKILL)
+    os.kill(ha.pods.pid(confirmed(ha, "killed")), signal.SIGKILL)
     assert everywhere(ha, "killed")
     (tls / "pods.pem").unlink()
     ha.deploy()

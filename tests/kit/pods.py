@@ -10,7 +10,7 @@ import os
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import redis
@@ -111,6 +111,16 @@ class Pods:
             redis.Redis(host=s["spec"]["clusterIP"], password=password, socket_timeout=2, socket_connect_timeout=1)
             for s in found
         ]
+
+    def pid(self, pod: str) -> int:
+        """The process of a pod's server on this machine."""
+        path = '--output=jsonpath={.status.containerStatuses[?(@.name=="server")].containerID}'
+        container = self.kubectl("get", "pod", pod, path).rpartition("/")[2]
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if container in (process / "cgroup").read_text() and "-server" in (process / "comm").read_text():
+                    return int(process.name)
+        raise LookupError(pod)
 
     def address(self) -> str:
         """The address of one server."""

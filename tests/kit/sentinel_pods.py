@@ -121,16 +121,6 @@ class SentinelPods:
         wait_for(whole, 150)
         return found[0]
 
-    def pid(self, pod: str) -> int:
-        """The process of a pod's server on this machine."""
-        path = '--output=jsonpath={.status.containerStatuses[?(@.name=="server")].containerID}'
-        container = self.pods.kubectl("get", "pod", pod, path).rpartition("/")[2]
-        for process in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if container in (process / "cgroup").read_text() and "-server" in (process / "comm").read_text():
-                    return int(process.name)
-        raise LookupError(pod)
-
 
 @contextmanager
 def no_write_lost(connect: Callable[[], redis.Redis]) -> Iterator[None]:

@@ -1,4 +1,4 @@
-# Gives the pods their names. Lists them before they are ready: they must find each other to become so.
+# Gives the pods their names. Lists them before they are ready: they must find each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,7 @@ spec:
     - {name: client, port: 6379, targetPort: client, protocol: TCP}
     - {name: bus, port: 16379, targetPort: bus, protocol: TCP}
 ---
-# For clients: any pod that is ready. They learn the others from it.
+# For clients: any pod that is ready. Clients discover the other pods from it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -233,6 +233,13 @@ data:
         mark=$1/.shardwright-pod found=
         [ ! -e "$mark" ] || found=$(cat "$mark") || exit 78
         [ "$found" != "$space/$HOSTNAME" ] || return 0
+        for other in "${1%/*}"/*/.shardwright-pod; do
+            case $other in */"$port"/.shardwright-pod) continue ;; esac
+            [ -e "$other" ] || continue
+            echo "shardwright: [pod-port-changed] the data is in ${other%/*}, wanted $1; hint: put port back in cluster.yml," \
+                "remove the cluster without its data, and deploy" >&2
+            exit 78
+        done
         [ -z "$found" ] || adopt_volume "$1"
         echo "$space/$HOSTNAME" >"$mark.new" && mv -f "$mark.new" "$mark" || exit 78
     }
@@ -248,8 +255,8 @@ data:
         esac
     }
 
-    # Peers know this pod by the address of its own Service, which stays when the pod gets another address. The kubelet tells it
-    # to the container by this variable.
+    # Peers know this pod by the address of its own Service, which stays when the pod gets another address. The kubelet passes
+    # it to the container in this variable.
     write_conf() {
         service=$(printf '%s_SERVICE_HOST' "$HOSTNAME" | tr 'a-z-' 'A-Z_')
         eval "address=\${$service-}"
@@ -265,10 +272,10 @@ data:
         } >"$conf.new" && mv -f "$conf.new" "$conf"
     }
 
-    ask() { # sets `said`; a server whose password changed meanwhile refuses ours, and serves
+    ask() { # sets `said`; after a password change, a healthy server may refuse our password
         secret=
         [ ! -f "$passwords" ] || secret=$(login_of "$passwords")
-        talk localhost "$port" PING || true
+        talk localhost "$port" 'INFO replication' PING || true
     }
 
     case ${1-} in
@@ -282,12 +289,13 @@ data:
         write_conf
         exec sh /etc/shardwright/guard.sh handover "$port"
         ;;
-    live) # any answer: who loads its data or refuses writes is not helped by a restart
+    live) # any answer: a restart does not help a server that is loading or refuses writes
         ask
         printf '%s\n' "$said" | grep -q '^[-+]' || exit 1
         ;;
-    ready)
+    ready) # a drain takes the next pod when this one is ready, so a replica must have had a whole copy since its start
         ask
+        case $said in *master_link_down_since_seconds:-1*) exit 1 ;; esac
         printf '%s\n' "$said" | grep -q '^+PONG\|^-NOAUTH' || exit 1
         ;;
     esac
@@ -318,7 +326,7 @@ spec:
       ports:
         - {port: bus, protocol: TCP}
 ---
-# One for all pods: a drain evicts in parallel, and a budget for each shard would let all primaries go at once.
+# One for all pods: a drain evicts in parallel, and a budget for each shard would allow evicting all primaries at once.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -348,7 +356,7 @@ metadata:
 spec:
   serviceName: cache-nodes
   replicas: 2
-  # All at once: after an outage none can wait for another to be ready.
+  # All at once: after an outage, no pod can wait for another to be ready.
   podManagementPolicy: Parallel
   # A change reaches a pod when shardwright deletes it, after a replica took over. Kubernetes would restart all shards at once.
   updateStrategy: {type: OnDelete}
@@ -388,7 +396,7 @@ spec:
                   app.kubernetes.io/instance: cache
                   shardwright/shard: shard-1
       topologySpreadConstraints:
-        # Pods of the cluster over hosts, and members of the shard over zones, as evenly as there is room.
+        # Spread the cluster's pods over hosts, and the shard's members over zones, as evenly as possible.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
@@ -410,9 +418,9 @@ spec:
           ports:
             - {name: client, containerPort: 6379, protocol: TCP}
             - {name: bus, containerPort: 16379, protocol: TCP}
-          # The last words of a server that does not start are kept where `kubectl describe pod` shows them.
+          # If a server fails to start, `kubectl describe pod` shows the end of its log.
           terminationMessagePolicy: FallbackToLogsOnError
-          # A crashed primary may first ask its shard who has newer data.
+          # A crashed primary may first ask whether a replica has newer data.
           startupProbe:
             exec: {command: [sh, /etc/shardwright/pod.sh, live]}
             periodSeconds: 1
@@ -457,7 +465,10 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
+      # Kubernetes adds status and volumeMode. Without them, a deploy would conflict with an earlier kubectl apply.
+      status: {phase: Pending}
       spec:
+        volumeMode: Filesystem
         accessModes: [ReadWriteOnce]
         resources:
           requests:

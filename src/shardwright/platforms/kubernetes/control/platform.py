@@ -26,6 +26,7 @@ from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.refresh_files import refresh_files
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
 from shardwright.platforms.kubernetes.control.rights import require_rights
 from shardwright.platforms.kubernetes.control.stale_containers import (
@@ -362,4 +363,6 @@ class KubernetesPlatform:
             self._progress(ProgressEvent(Moment.STARTED, "objects", f"{len(changes)} to write"))
             write(self.api, self.clock, changes, self.allowed)
             self._written += changes
+            if any(change.fields and change.manifest.kind in _CONFIGURATION for change in changes):
+                refresh_files(self.api, self.spec.name)
             self._progress(ProgressEvent(Moment.FINISHED, "objects"))

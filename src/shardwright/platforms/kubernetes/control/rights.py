@@ -11,7 +11,14 @@ from shardwright.errors import ObservationError
 from shardwright.platforms.kubernetes.control.api import Api, Status
 
 _REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
-_LATE = ("list events", "patch persistentvolumeclaims", "delete pods", "delete services", "delete statefulsets.apps")
+_LATE = (
+    "list events",
+    "patch persistentvolumeclaims",
+    "patch pods",
+    "delete pods",
+    "delete services",
+    "delete statefulsets.apps",
+)
 _FORWARD = ("get pods/portforward", "create pods/portforward")
 
 
