@@ -379,9 +379,10 @@ def test_a_killed_restore_of_one_shard_is_not_proved(folder: Path, other: Site, 
     words = ("restore", str(other.directory), "--from", str(folder), "--shard", "shard-1")
     assert killed(2, "after", "tool", *words).returncode == -9
     verify = ("verify", str(other.directory), "--reports", str(tmp_path))
-    assert run(*words[:-1], "shard-2").exit_code == 0
+    assert killed(2, "after", "tool", *words[:-1], "shard-2").returncode == -9
+    assert run(*words).exit_code == 0
     assert "[restore-unfinished]" in run(*verify).stdout
-    assert (run(*words).exit_code, run(*verify).exit_code) == (0, 0)
+    assert (run(*words[:-1], "shard-2").exit_code, run(*verify).exit_code) == (0, 0)
 
 
 def test_a_value_that_differs_fails_the_proof(folder: Path, other: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -93,6 +93,8 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     lab.reset(one, other)
     refused = site.shardwright("restore", ".", "--from", "sets", "--shard", "shard-9", "--allow", "loses-shard")
     assert "[shard-not-in-backup]" in refused.err, refused
+    refused = site.shardwright("restore", ".", "--from", "sets", "--shard", "shard-1", "--allow", "loses-shard")
+    assert "[shard-not-lost]" in refused.err, refused
     assert site.untouched(*{*hosts} - {one, other})
     assert "no member of shard-2 owns slots" in site.shardwright("status", ".").out
     said = succeed(site, "restore . --from sets --shard shard-2 --allow loses-shard")

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
-from functools import partial
+from functools import partial, reduce
+from operator import sub
 from pathlib import Path
 
 from shardwright.adapters.command_stream import CommandStream
@@ -26,6 +27,7 @@ from shardwright.model.plan import Phase, Until
 from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.report import Finding, Severity
 from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import ALL_SLOTS
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.replication.control.save_files import save_snapshots
@@ -41,7 +43,7 @@ from shardwright.storage.control.restore_keys import KeyWriter, failed, restore_
 from shardwright.storage.control.restore_proof import differing_samples, missing_data, require_none
 from shardwright.storage.control.set_reader import SetReader, open_set
 from shardwright.storage.control.snapshot_keys import read_keys
-from shardwright.storage.control.snapshot_server import SEAT, SLOWEST, available_memory, loaded_snapshot
+from shardwright.storage.control.snapshot_server import SEAT, SLOWEST, available_memory, check_snapshot, loaded_snapshot
 from shardwright.storage.restore_hazards import Room, memory_hazards
 
 CONSENT = "overwrites-keys"
@@ -172,15 +174,42 @@ def _primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, 
     return {name: (info.get("run_id", ""), number(info, "evicted_keys")) for name, info in infos.items()}
 
 
-def _require_unchanged(before: Mapping[str, tuple[str, int]], session: Session, transport: Transport) -> None:
-    if changed := before.items() - _primaries(session.mode.settled_shards(transport), transport).items():
-        raise failed(f"{min(changed)[0]} has restarted, been replaced, or evicted keys during the restore")
+def _require_unchanged(
+    before: Mapping[str, tuple[str, int]], session: Session, transport: Transport, *, clients: bool = False
+) -> None:
+    """With `clients` that write meanwhile, a cache may evict keys as it always does."""
+    after = _primaries(session.mode.settled_shards(transport), transport)
+    for name, (process, _) in sorted(before.items() - after.items()):
+        if not clients or name not in after or after[name][0] != process:
+            raise failed(f"{name} has restarted, been replaced, or evicted keys during the restore")
+        session.warn(f"{name} has evicted keys during the restore")
+
+
+def require_lost_shard(session: Session, source: SetReader, name: str, server: Path | None) -> None:
+    """Before a deploy gives up lost slots: check that this shard of the set has them all, and is readable.
+
+    Raises:
+        ShardwrightError: ``shard-not-lost``, ``shard-not-in-backup``, ``snapshot-refused``.
+    """
+    snapshot = source.shard(name)
+    with session.context() as context:
+        session.find_servers(context.progress)
+        served = [row.slots for row in session.mode.status(context).shards]
+    if others := reduce(sub, served, ALL_SLOTS - snapshot.slots):
+        text = f"no server has the slots {others}, and {name} of the backup has only {snapshot.slots}"
+        hint = (
+            f"name the lost shard; if there are several:  shardwright deploy {ENVIRONMENT} --data allow=loses-shard  "
+            "then restore each with --shard"
+        )
+        raise PlanError("shard-not-lost", text, hint=hint)
+    with local_engine(server) as program, source.plain(snapshot.file) as file:
+        check_snapshot(program, file)
 
 
 def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
     """Write the keys of a single shard that the cluster lacks. Existing keys are kept, so clients can keep working.
 
-    Until the end, a key notes that the restore has begun. For `server`, see `local_engine`.
+    A marker key lists the unfinished restores. For `server`, see `local_engine`.
 
     Raises:
         ShardwrightError: the set has no such shard, the cluster is not whole, or rejects or loses a key.
@@ -189,23 +218,27 @@ def restore_shard(session: Session, source: SetReader, name: str, server: Path |
     with undisturbed(session) as context, local_engine(server) as program:
         transport = context.transport
         shards = session.mode.settled_shards(transport)
+        keeper, begun = note_keeper(shards), unfinished_restore(shards, transport).split("; ")
+        others = [note for note in begun if note and not note.endswith(option)]
+        begin = begin_restore("; ".join((*others, source.backup.name + option)))
+        if "loses-shard" in context.allowed:  # the shard is empty now, even if a check below refuses
+            ask(transport, keeper, begin)
         _require_memory(session, [snapshot], shards, transport, adds=True)
         owners = [shard for shard in shards if shard.slots & snapshot.slots]
         before = _primaries(owners, transport)
-        note = unfinished_restore(shards, transport) or source.backup.name + option
         with (
             _loaded(source, snapshot, program, shards, context) as reader,
             _writers(session, shards, replace=CONSENT in context.allowed) as writers,
         ):
-            ask(transport, note_keeper(shards), begin_restore(note))
+            ask(transport, keeper, begin)
             _write(snapshot, reader, writers, context)
             if differing := [text for writer in writers for text in differing_samples(writer, reader, transport)]:
                 session.warn(f"{differing[0]}; that is right only if a client has changed it")
-        _require_unchanged(before, session, transport)
-        if note.endswith(option):  # the note of another restore must stay
-            ask(transport, note_keeper(shards), END_RESTORE)
-        if (kept := session.environment.spec.persistence).save and not kept.aof:
-            _save([SaveSnapshot(shard.primary) for shard in owners], source.backup, context)
+        _require_unchanged(before, session, transport, clients=True)
+        saves = (kept := session.environment.spec.persistence).save and not kept.aof
+        _save([SaveSnapshot(s.primary) for s in owners if saves and s.primary != keeper], source.backup, context)
+        ask(transport, keeper, begin_restore("; ".join(others)) if others else END_RESTORE)
+        _save([SaveSnapshot(keeper)] if saves else [], source.backup, context)  # last, to omit the marker
     return _step(snapshot)
 
 

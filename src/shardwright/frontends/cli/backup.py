@@ -228,8 +228,9 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
 
 def _repair(environment: str, place: Path, shard: str | None, options: Options, given: dict[str, str]) -> None:
     """Runs the command that gives up a lost shard or export, if that is allowed, and the backup can replace it."""
+    from shardwright.app.pyinfra_data_options import read_path
     from shardwright.app.rebuild import CONSENT
-    from shardwright.app.restore import open_backup
+    from shardwright.app.restore import open_backup, require_lost_shard
     from shardwright.storage.control.backup_directory import find_set
 
     if shard is not None and "loses-shard" in options.allow:
@@ -241,7 +242,8 @@ def _repair(environment: str, place: Path, shard: str | None, options: Options, 
         return
     source = open_backup(find_set(place, read_environment(find_file(environment)).spec.name), options)
     if shard is not None:
-        source.shard(shard)
+        with _session(environment, options, restores=True) as session:
+            require_lost_shard(session, source, shard, read_path(given, "server"))
     if code := subprocess.call([sys.executable, "-P", "-m", "shardwright.frontends.cli", *words]):
         click.echo("nothing was restored; fix that, then run the same restore again", err=True)
         sys.exit(code)
