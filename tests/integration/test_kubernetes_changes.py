@@ -295,3 +295,19 @@ def test_refused_objects_and_pods_without_a_place_are_named(environment: Pods, t
             process.kill()
         code, said = pods.run("verify")
         assert (code > 0, "ProvisioningFailed" in said, "storageClassName" in said) == (True, True, True), said
+
+
+@pytest.mark.long
+def test_a_primary_that_missed_its_failover_follows_after_a_removal(environment: Pods, tmp_path: Path) -> None:
+    """Both members then claim the slots, and neither knows the new address of the other."""
+    with pods_of(environment.lab, tmp_path, environment.image, "rivals") as pods:
+        deploy(pods)
+        heir = pods.clients()[1]
+        for verb in ("INPUT", "OUTPUT"):
+            rule = ["iptables", "--append", verb, "!", f"-{verb[0].lower()}", "lo", "-j", "DROP"]
+            subprocess.run(["nsenter", "--net", f"--target={pods.pid('cache-shard-1-0')}", *rule], check=True)
+        heir.execute_command("CLUSTER FAILOVER", "TAKEOVER")
+        assert heir.set("b", "newer")
+        assert pods.run("remove", "--data", "allow=stops-servers")[0] == 0
+        deploy(pods)
+        assert (pods.whole(), lost_writes(pods.address(), {"b": "newer"})) == (True, 0)

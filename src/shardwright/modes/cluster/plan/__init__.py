@@ -22,7 +22,7 @@ from __future__ import annotations
 
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.modes.cluster.plan.allow_replica_migration import allow_replica_migration_phase
-from shardwright.modes.cluster.plan.announced_addresses import announce_phase
+from shardwright.modes.cluster.plan.announced_addresses import announce_phase, rivals_phase
 from shardwright.modes.cluster.plan.failovers import failover_phases
 from shardwright.modes.cluster.plan.fingerprint import fingerprint
 from shardwright.modes.cluster.plan.force_full_resync import force_full_resync_phase
@@ -60,6 +60,8 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
         ObservationError: a node of the topology gave no view (``nodes-silent``).
         PlanError: no safe plan exists. The code says why, the message names the nodes, and the hint says what to do.
     """
+    if not state.silences and (rivals := rivals_phase(state)):
+        return Plan((rivals,), (), fingerprint(topology, state))
     refuse_unsafe_state(topology, state)
     print_of = fingerprint(topology, state)
     giving_up, lost, remaining = give_up_lost_shards_phase(state)

@@ -7,7 +7,9 @@ at a time, and would stop after the first server, because the links of the other
 
 from __future__ import annotations
 
-from shardwright.model.plan import Configure, Phase, Until
+from itertools import combinations
+
+from shardwright.model.plan import Configure, Meet, Phase, Until
 from shardwright.modes.cluster.state import ClusterState
 
 
@@ -15,3 +17,17 @@ def announce_phase(state: ClusterState) -> Phase | None:
     """Change the announced address of each server whose configuration file has another one."""
     steps = tuple(Configure(seat, *said) for seat, found in sorted(state.announce.items()) for said in found.items())
     return Phase("announce addresses", steps, Until.ANNOUNCED, 60.0 + len(state.nodes)) if steps else None
+
+
+def rivals_phase(state: ClusterState) -> Phase | None:
+    """Introduce an old primary to its successor, if both have new addresses.
+
+    If all pods stop during a failover, the old primary may not hear of it. As soon as it does, it becomes a replica.
+    """
+    steps = []
+    for dispute in state.disputes:
+        for one, other in combinations((state.nodes[seat] for seat in dispute.claimants), 2):
+            apart = one.id in other.misplaced and other.id in one.misplaced
+            if apart and one.slots == other.slots and one.view.myself.epoch != other.view.myself.epoch:
+                steps.append(Meet(one.seat, other.seat))
+    return Phase("introduce", tuple(steps), Until.INTRODUCED, 20.0) if steps else None

@@ -181,6 +181,10 @@ def _between_shards(topology: Topology, state: ClusterState, assignment: Assignm
             if not will_meet or any({primary, seed} <= group for group in state.groups):
                 yield from _meet(primary, seed, state)
     yield from _with_drained_groups(topology, groups, seeds, state)
+    for spare in sorted(state.nodes.keys() - set(topology.nodes)):  # it may have slots, and a new address
+        for seed in seeds:
+            if state.nodes[spare].id in state.nodes[seed].misplaced:
+                yield from _meet(spare, seed, state)
 
 
 def _with_drained_groups(

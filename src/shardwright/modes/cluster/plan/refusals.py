@@ -15,6 +15,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS
 from shardwright.modes.cluster.domain_losses import owners_gone, votes_missing
 from shardwright.modes.cluster.observation import Health
+from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.silence_remedies import remedies
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
@@ -120,7 +121,7 @@ def still_settling(state: ClusterState) -> str:
             return f"{name} has failed, and its replica has not taken over yet"
         if heirs := successors(state, stranger):
             return f"{' and '.join(map(str, heirs))} took over from {name}, and not all nodes have heard of it yet"
-    for dispute in state.disputes:
+    for dispute in () if rivals_phase(state) else state.disputes:
         if any(group.issuperset(dispute.claimants) for group in state.groups):
             return (
                 f"{' and '.join(map(str, dispute.claimants))} both "
