@@ -123,7 +123,7 @@ def without_a_node(pods: Pods) -> float:
     pods.lab.stop(node)
     try:
         while time.monotonic() - began < LIMIT:
-            states = {client.execute_command("CLUSTER INFO")["cluster_state"] for client in others}
+            states = {client.cluster("INFO")["cluster_state"] for client in others}
             if states == {"ok"} and sum(client.role()[0] == b"master" for client in others) == 3:
                 return time.monotonic() - began
             time.sleep(0.05)

@@ -18,7 +18,7 @@ import jinja2
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
-from shardwright.server import config_text
+from shardwright.server import file_quoting
 
 Value = object
 
@@ -60,7 +60,7 @@ class Renderer:
             finalize=_printable,
             bytecode_cache=_compiled_templates(),
         )
-        self._environment.filters |= config_text.FILTERS
+        self._environment.filters |= file_quoting.FILTERS
 
     def render(self, template: str, values: Mapping[str, Value]) -> str:
         """Render one file. The text ends in exactly one newline.
@@ -131,7 +131,7 @@ def _printable(context: jinja2.nodes.EvalContext, value: Value) -> Value:
     if isinstance(value, Secret):
         raise _error("value-is-secret", "", "a secret that was not revealed", "its text, in a file that is secret")
     if isinstance(value, str) and not context.autoescape:
-        config_text.refuse_control(value)
+        file_quoting.refuse_control(value)
     return value
 
 

@@ -269,8 +269,9 @@ def test_users_replace_the_one_password_and_outlive_a_restart(pods: Pods) -> Non
     wait_for(lambda: "0" not in pods.kubectl("get", "pods", restarts).split())
     wait_for(lambda: all(answers(pods, name) == [*AS_USERS, "NOAUTH"] for name in names))
     pods.await_ready()
-    assert pods.run("deploy")[0] == 0  # if a replica took over meanwhile, this may spread the primaries again
     before = pods.written()
+    code, said = pods.run("deploy")  # if a replica took over meanwhile, this may spread the primaries again
+    assert (code, "the users" in said) == (0, False), said
     code, said = pods.run("deploy")
     assert (code, "nothing was changed" in said) == (0, True), said
     assert pods.written() == before

@@ -23,8 +23,8 @@ from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesLab
 from tests.kit.pods import Pods, wait_for
 
+from shardwright.platforms.kubernetes.bundled_image import _with_parents
 from shardwright.platforms.kubernetes.control.image_libraries import _needed, surroundings
-from shardwright.platforms.kubernetes.engine_image import _with_parents
 from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
 SIDECARS = "docker.io/local/sidecars:1"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from shardwright.app import credentials, nodes_conf_copies
+from shardwright.app import check_passwords, nodes_conf_copies
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.platforms.hosts.actions import StartInstances
@@ -33,7 +33,7 @@ def inspect_host(session: Session, access: HostAccess, inspection: HostInspectio
     security = session.environment.spec.security
     if is_restoring(security) and instances_with_data(*inspection.blueprint_and_state):
         return ()  # `rebuild.is_complete` decides, once all hosts are known
-    return credentials.password_refusals(
+    return check_passwords.password_refusals(
         inspection.spec, *inspection.blueprint_and_state, session.open_transport, security=security
     )
 

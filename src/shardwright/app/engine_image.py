@@ -9,8 +9,8 @@ from pathlib import Path
 
 from shardwright.platforms.hosts.bundle.archive import read_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
+from shardwright.platforms.kubernetes.bundled_image import EngineFiles, engine_image, image_name
 from shardwright.platforms.kubernetes.control.image_libraries import surroundings
-from shardwright.platforms.kubernetes.engine_image import EngineFiles, engine_image, image_name
 from shardwright.platforms.kubernetes.nodes import NodeImage
 
 

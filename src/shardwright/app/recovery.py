@@ -98,7 +98,7 @@ def _killed_drills(cluster: str, directory: Path) -> list[Path]:
 
 @contextmanager
 def _running(cluster: str, directory: Path) -> Iterator[None]:
-    """Keep a file that has content only while it is locked. A drill that is killed leaves it with content, unlocked."""
+    """Lock and fill a marker file, and empty it afterwards. A drill that is killed leaves it with content, unlocked."""
     killed, path = _killed_drills(cluster, directory), directory / f".{cluster}.drill-{secrets.token_hex(4)}"
     with writing(directory):
         file = path.open("xb", buffering=0)

@@ -226,7 +226,7 @@ data:
         }
     fi
 
-    # A mark in the data directory names its pod as NAMESPACE/POD. A directory without one is new, or older than marks.
+    # A mark in the data directory names its pod as NAMESPACE/POD. A directory without one is new, or from an older version.
     own_volume() { # DIRECTORY
         # cluster.yml need not name the namespace. The kubelet writes it into the first search domain.
         space=$(sed -n 's/^search \([^. ]*\)\.svc\..*/\1/p' /etc/resolv.conf)

@@ -80,7 +80,12 @@ def applied(found: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
     """An object after a patch, as if controllers had already processed it. Labels without a value are removed."""
     labels = {**(found.get("metadata") or {}).get("labels", {}), **(body.get("metadata") or {}).get("labels", {})}
     kept = {name: value for name, value in labels.items() if value is not None}
-    made = {"status": {"observedGeneration": 1}, **found, **body, "metadata": {"labels": kept, "generation": 1}}
+    made = {
+        "status": {"observedGeneration": 1},
+        **found,
+        **body,
+        "metadata": {**found.get("metadata", {}), "labels": kept, "generation": 1},
+    }
     if body.get("kind") == "Service":
         made["spec"] = {"clusterIP": "10.0.0.1", **body["spec"]}
     return made

@@ -110,7 +110,12 @@ def test_a_pod_keeps_its_node_until_the_other_member_of_its_shard_has_a_volume()
 
 def test_a_mirror_or_digest_that_a_webhook_added_is_no_other_image() -> None:
     found = PodState("p", "u", "s", "n", True, False, "r", "mirror.example/hub/valkey/valkey:9.1@sha256:ab")
-    wanted = ("valkey/valkey:9.1", "valkey/valkey:9.1@sha256:ab", "valkey/valkey:9.1@sha256:cd", "valkey/valkey:9.2")
+    wanted = (
+        "hub.example/valkey/valkey:9.1",
+        "valkey/valkey:9.1@sha256:ab",
+        "valkey/valkey:9.1@sha256:cd",
+        "stranger/valkey:9.1",
+    )
     assert [found.has_image(image) for image in wanted] == [True, True, False, False]
 
 

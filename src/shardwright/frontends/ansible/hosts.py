@@ -15,7 +15,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from shardwright.app import credentials, environment, nodes_conf_copies
+from shardwright.app import check_passwords, environment, nodes_conf_copies
 from shardwright.app.configure_host import apply_changes as bringing
 from shardwright.app.configure_host import inspect_host
 from shardwright.app.environment import Environment
@@ -142,7 +142,7 @@ def look(
         "wanted": {name: [c.text for c in found.of(stage)] for name, stage in STAGES.items()},
         "starts": task.starts(),
         "unkept": [i.name for i in blueprint.servers if not state.nodes_of(i.endpoint.port).same],
-        "rewritten": [i.name for i in credentials.servers_with_new_config(blueprint, state)],
+        "rewritten": [i.name for i in check_passwords.servers_with_new_config(blueprint, state)],
         "deferred": list(found.deferred),
         "clock": list(task.inspection.clock),
         "notes": [[code, text] for text, code in task.inspection.warnings.items()],

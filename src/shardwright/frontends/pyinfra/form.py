@@ -15,7 +15,7 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 from pyinfra.api.state import State
 
-from shardwright.app import credentials
+from shardwright.app import check_passwords
 from shardwright.app import deploy as deploying
 from shardwright.app.plan import plan
 from shardwright.app.run_and_record import Done
@@ -64,11 +64,11 @@ def prepare_running_servers() -> Commands:
     if not state.is_executing or host is not first_host(state, run):
         return
     _warn(run)
-    if not credentials.config_changes(visits):
+    if not check_passwords.config_changes(visits):
         return
     try:
         done = deploying.prepare_running_servers(
-            run.session, credentials.running_seats(visits, run.environment.servers)
+            run.session, check_passwords.running_seats(visits, run.environment.servers)
         )
     except ShardwrightError as error:
         run.error = error

@@ -12,7 +12,7 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.process import Home
 from shardwright.model.servers import Servers
 from shardwright.rendering import render
-from shardwright.server import config_text, users
+from shardwright.server import file_quoting, users
 from shardwright.spec.model import ClusterSpec, Mode
 
 STOP_SECONDS = 900.0
@@ -45,11 +45,11 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
     password = security.password if security.default.enabled else None
 
     def setting(name: str, value: str) -> str:
-        config_text.refuse_control(value)
+        file_quoting.refuse_control(value)
         return config_line(engine, versions, name, value)
 
     values: dict[str, object] = {
-        "own": config_text.directive,
+        "own": file_quoting.directive,
         "setting": setting,
         "node": home.seat,
         "cluster": spec.name,

@@ -22,7 +22,7 @@ from shardwright.modes.sentinel.proxies import proxies
 from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import SENTINEL, Topology
 from shardwright.rendering import render
-from shardwright.server import config_text, users
+from shardwright.server import file_quoting, users
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
 
@@ -60,7 +60,7 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
     password = spec.security.password if spec.security.default.enabled else None
     login = sentinel_login(spec.security)
     values = {
-        "own": config_text.directive,
+        "own": file_quoting.directive,
         "seat": home.seat,
         "cluster": spec.name,
         "address": home.address,

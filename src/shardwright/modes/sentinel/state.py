@@ -220,7 +220,7 @@ def unreached(watch: Watch, state: State) -> list[Seat]:
 
 
 def outvoted(watch: Watch, state: State) -> bool:
-    """Whether a Sentinel takes a primary for down that most Sentinels reach. It may have a wrong password."""
+    """Whether a Sentinel reports the primary as down although most reach it. Its password may be wrong."""
     reaching = sum(other.primary == watch.primary and not other.doubts for other in state.watches.values())
     return "s_down" in watch.doubts and 2 * reaching > len(state.sentinels)
 

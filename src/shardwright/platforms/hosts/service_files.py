@@ -13,7 +13,7 @@ from shardwright.engines import engine_of
 from shardwright.model.process import SERVER, Process
 from shardwright.platforms.hosts.blueprint import File, KernelSetting
 from shardwright.rendering import render
-from shardwright.server.config_text import FILTERS
+from shardwright.server.file_quoting import FILTERS
 from shardwright.spec.model import ServiceManager
 
 if TYPE_CHECKING:

@@ -85,8 +85,8 @@ class PodState:
 
     def has_image(self, wanted: str) -> bool:
         """Whether the pod was made with this image. Admission webhooks may have added a mirror or a digest."""
-        found = self.image.rpartition("/")[2]
-        return wanted.rpartition("/")[2] in (found, found.partition("@")[0])
+        path = re.sub(r"^[^/]*[.:][^/]*/", "", wanted)  # without the registry
+        return any(f"/{found}".endswith(f"/{path}") for found in (self.image, self.image.partition("@")[0]))
 
 
 def pod_state(pod: Object) -> PodState:

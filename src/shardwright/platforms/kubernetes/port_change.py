@@ -1,4 +1,4 @@
-"""Refuses other ports for pods that run. Pure."""
+"""Refuses to change the ports of running pods. Pure."""
 
 from __future__ import annotations
 

@@ -49,8 +49,8 @@ class PhaseRunner:
     def carry_out(self, phase: Phase, before: State) -> None:
         """Carry out a phase that was planned on `before`, and wait until it took effect.
 
-        Returns early if a new plan is needed: a restart had to wait for a replica, the primary has changed before it, or
-        a setting turned out to need one.
+        Returns early if a new plan is needed: a restart had to wait for a replica, the primary has changed, or
+        a setting needs a restart.
 
         Raises:
             ApplyError: ``step-refused``, ``restart-failed``, ``wait-timed-out``.

@@ -25,7 +25,7 @@ from shardwright.server.replies import Unreadable, number, parse_fields, text_of
 TIMEOUT = 2.0
 """Time limit in seconds for one answer."""
 HELD = 4 * TIMEOUT
-"""Length of one write pause in seconds. It outlasts the three slow answers that can lie between two renewals."""
+"""Length of one write pause in seconds. It lasts until the next renewal, even if three requests are slow."""
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
 MOMENT = 600

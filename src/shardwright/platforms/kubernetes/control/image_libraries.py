@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from shardwright.errors import ApplyError
-from shardwright.platforms.kubernetes.engine_image import Surroundings
+from shardwright.platforms.kubernetes.bundled_image import Surroundings
 
 _LOADED_LATER = ("libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2")
 """Libraries that glibc before 2.34 loads only when it looks up a name, so `ldd` does not list them."""

@@ -98,7 +98,7 @@ def adopting_pods(names: Iterable[str], pods: Mapping[str, PodState], allowed: C
 
 
 def with_volume_consent(made: Iterable[Manifest], pods: Collection[str]) -> Iterator[Manifest]:
-    """List these pods in the ConfigMap. The deploy removes the list after their start, or else the next deploy."""
+    """List these pods in the ConfigMap. Once they have started, this deploy or the next removes the list."""
     line = f"  {CONSENT}: {' '.join(pods)}\n" if pods else ""
     return (replace(one, text=one.text + line) if one.kind == "ConfigMap" else one for one in made)
 
