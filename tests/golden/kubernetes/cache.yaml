@@ -272,10 +272,10 @@ data:
         } >"$conf.new" && mv -f "$conf.new" "$conf"
     }
 
-    ask() { # sets `said`; after a password change, a healthy server may refuse our password
+    ask() { # COMMAND...: sets `said`; after a password change, a healthy server may refuse our password
         secret=
         [ ! -f "$passwords" ] || secret=$(login_of "$passwords")
-        talk localhost "$port" 'INFO replication' PING || true
+        talk localhost "$port" "$@" PING || true
     }
 
     case ${1-} in
@@ -293,9 +293,15 @@ data:
         ask
         printf '%s\n' "$said" | grep -q '^[-+]' || exit 1
         ;;
-    ready) # a drain takes the next pod when this one is ready, so a replica must have had a whole copy since its start
-        ask
-        case $said in *master_link_down_since_seconds:-1*) exit 1 ;; esac
+    ready) # a drain takes the next pod when this one is ready, so a replica must be able to take over
+        ask 'INFO server replication' 'CLUSTER INFO' 'CLUSTER LINKS'
+        # Votes arrive on the links that its peers open. Dead peers open none, so wait for these links only after a start.
+        printf '%s\n' "$said" | awk -F : '
+            { field[$1] = $2; links += ($0 == "from") }
+            END {
+                unlinked = links < field["cluster_known_nodes"] - 1 && field["uptime_in_seconds"] < 30
+                exit (field["role"] == "slave" && (unlinked || field["master_link_down_since_seconds"] == -1))
+            }' || exit 1
         printf '%s\n' "$said" | grep -q '^+PONG\|^-NOAUTH' || exit 1
         ;;
     esac

@@ -5,6 +5,8 @@ source code, and tested with Redis 7.0 and 8.0 and Valkey 8.1 and 9.1):
 
 - Votes travel over the links of the cluster bus. They are lost while a link is reopened, for example after a second
   MEET.
+- CLUSTER NODES calls a link connected while it is still connecting. If its first packet went to a pod that is gone, that
+  lasts one node timeout.
 - If a Redis replica asked for votes and did not win, it asks again only after four node timeouts. A failover request
   before that only blocks writes.
 - For the same time, a Redis replica keeps the votes of its last election. If it was primary a moment ago and is asked
@@ -73,6 +75,7 @@ class Elections:
         self._heirs = [step.node for step in phase.steps if isinstance(step, Failover)]
         views = {e: before.nodes[e].view for e in self._heirs if e in before.nodes}
         self._keeping = [e for e in self._heirs if e not in views or not supports(views[e], Capability.FORGETS_VOTES)]
+        self._voters = [e for e, node in before.nodes.items() if node.role is Role.PRIMARY and node.slots]
         self._before = before
         self._transport = transport
         self._clock = clock
@@ -136,6 +139,7 @@ class Elections:
 
         Such a MEET would close links.
         """
+        self._await_inbound_links()
         end, calm = self._clock.now() + CALM_LIMIT, True
         while (lack := self._lack()) and self._clock.now() < end:
             calm = False
@@ -145,9 +149,22 @@ class Elections:
             # After a MEET, a node takes a moment to notice that its older link was closed.
             self._clock.sleep(0.2)
 
-    def _lack(self) -> str:
+    def _await_inbound_links(self) -> None:
+        """Wait until each candidate has accepted a link from each voter, for at most one node timeout."""
         nodes = self._before.nodes
-        voters = [e for e, node in nodes.items() if node.role is Role.PRIMARY and node.slots]
+        timeout = max((number(nodes[e].view.settings, "cluster-node-timeout") for e in self._voters), default=0)
+        end = self._clock.now() + (timeout / 1000 or DEFAULT_TIMEOUT) + SPARE
+        while self._clock.now() < end:
+            answers = self._transport.ask(dict.fromkeys(self._heirs, (("CLUSTER", "LINKS"),)), timeout=TIMEOUT)
+            pairs = ((heir, voter) for heir in answers for voter in self._voters if voter != heir)
+            lacks = [f"{v} has no link to {heir}" for heir, v in pairs if _lacks_link_from(nodes[v].id, answers[heir])]
+            if not lacks:
+                return
+            self._tell(lacks[0])
+            self._clock.sleep(0.1)
+
+    def _lack(self) -> str:
+        nodes, voters = self._before.nodes, self._voters
         asked: dict[Seat, Sequence[Command]] = dict.fromkeys([*voters, *self._heirs], (("CLUSTER", "NODES"),))
         for seat, answer in self._transport.ask(asked, timeout=TIMEOUT).items():
             others = voters if seat in self._heirs else self._heirs
@@ -168,6 +185,13 @@ def _candidate(answer: Answer) -> _Candidate:
     timeout = parse_settings(config).get("cluster-node-timeout", "")
     seconds = int(timeout) / 1000 if timeout.isdecimal() else DEFAULT_TIMEOUT
     return _Candidate(stood, float(age[1]) if age else 0.0, retry_after(seconds))
+
+
+def _lacks_link_from(peer: NodeId, answer: Answer) -> bool:
+    """Whether a reply to CLUSTER LINKS shows that `peer` has no link to the node. False if there is no such reply."""
+    if isinstance(answer, Silence) or not isinstance(links := answer[0], list):
+        return False
+    return not any(isinstance(link, list) and b"from" in link and peer.encode() in link for link in links)
 
 
 def _unlinked(answer: Answer, wanted: Iterable[NodeId]) -> str:
