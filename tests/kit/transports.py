@@ -20,6 +20,7 @@ _READS = frozenset(
     {
         ("CLUSTER", "MYID"),
         ("CLUSTER", "INFO"),
+        ("CLUSTER", "LINKS"),
         ("CLUSTER", "NODES"),
         ("CLUSTER", "COUNTKEYSINSLOT"),
         ("CLUSTER", "GETKEYSINSLOT"),
