@@ -17,10 +17,10 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.ansible_runs import BIN
-from tests.kit.environments import CANARY, NEXT, ROOT
+from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
-from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, wait_for
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand, wait_for
 from tests.kit.sentinel_pods import import_redis_7
 from tests.kit.writer import writing
 
@@ -311,3 +311,21 @@ def test_a_primary_that_missed_its_failover_follows_after_a_removal(environment:
         assert pods.run("remove", "--data", "allow=stops-servers")[0] == 0
         deploy(pods)
         assert (pods.whole(), lost_writes(pods.address(), {"b": "newer"})) == (True, 0)
+
+
+@pytest.mark.long
+def test_an_adopted_cluster_is_healed_after_all_its_pods_got_new_addresses(environment: Pods, tmp_path: Path) -> None:
+    keys, home = {f"key{n}": str(n) for n in range(200)}, tmp_path / "taken"
+    home.mkdir()
+    with pods_of(environment.lab, home, environment.image, "healed") as hand:
+        assert "All 16384 slots covered" in start_by_hand(hand).communicate(timeout=120)[0]
+        first = hand.kubectl("get", "pod", "redis-0", "--output=jsonpath={.status.podIP}")
+        env = {**os.environ, "KUBECONFIG": str(home / "deployer.kubeconfig")}
+        adopt = ["adopt", "app=redis", "--namespace=healed", "--name=taken", f"--directory={tmp_path}", "--force"]
+        subprocess.run([SHARDWRIGHT, *adopt], cwd=home, env=env, check=True)
+        with redis.RedisCluster(host=first) as client:
+            client.mset_nonatomic({**keys})
+        hand.kubectl("delete", "pods", "--all")
+        hand.kubectl("rollout", "status", "statefulset/redis")
+        subprocess.run([SHARDWRIGHT, "deploy", ".", "--data=allow=moves-most-slots"], cwd=home, env=env, check=True)
+        assert lost_writes(hand.address(), keys, None) == 0

@@ -18,7 +18,7 @@ from tests.kit.certificates import openssl, served_certificate
 from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.metrics import labels, scrape
-from tests.kit.pods import Pods, import_engine, pods_of
+from tests.kit.pods import Pods, import_engine, pods_of, wait_for
 from tests.kit.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 
 from shardwright.spec.sidecars import EXPORTER, HAPROXY
@@ -273,6 +273,19 @@ def test_redis_7_hands_over_with_a_pause_and_becomes_valkey(empty: SentinelPods)
         empty.deploy()
     assert {empty.at(name, port).info()["server_name"] for name in empty.names for port in (6379, 26379)} == {"valkey"}
     assert "Secret cache-sidecars" not in empty.pods.written()
+
+
+@pytest.mark.long
+def test_a_backup_brings_the_data_back_to_new_volumes(empty: SentinelPods) -> None:
+    empty.pods.write(MODE)
+    empty.deploy()
+    confirmed(empty, "saved")
+    code, said = empty.pods.run("backup", "--to", "sets")
+    assert code == 0, said
+    assert empty.pods.run("remove", "--data", "confirm_data=cache")[0] == 0
+    wait_for(lambda: not empty.pods.kubectl("get", "pvc", "--output=name"), 150)
+    empty.deploy("--data", "from_backup=sets")
+    assert everywhere(empty, "saved")
 
 
 @pytest.mark.long

@@ -151,11 +151,11 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
     said += [f"wrote {path}" for path in adopted.files]
     if adopted.plan is None:
         names = [host.name for host in spec.hosts[:-1]]
-        new, limits = ", ".join(names), " ".join(f"--limit {name}" for name in names)
+        new, limits = ", ".join(names), " --limit ".join(names)
         said.append(
             f"nothing was changed; write the addresses of the hosts {new} into cluster.yml: they get replicas and Sentinels"
         )
-        return [*said, f"next: shardwright deploy {adopted.files[0]} {limits}"]
+        return [*said, f"next: shardwright deploy {adopted.files[0]} --limit {limits}"]
     replicas = count(spec.replicas, "replica")
     shape = (
         f"1 primary, {replicas}, {spec.sentinel.count} Sentinels"

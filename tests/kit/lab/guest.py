@@ -36,7 +36,7 @@ mkdir /mnt/upper /mnt/work /mnt/root
 insmod "/usr/lib/uml/modules/$(uname -r)/kernel/fs/overlayfs/overlay.ko"
 mount -t overlay overlay -o lowerdir=/,upperdir=/mnt/upper,workdir=/mnt/work /mnt/root
 cd /mnt/root
-for place in proc sys dev run tmp jobs; do mkdir -p $place; done
+for place in proc sys dev run tmp jobs machine; do mkdir -p $place; done
 mount -t proc proc proc
 mount -t sysfs sys sys
 mount -t devtmpfs dev dev
@@ -49,7 +49,7 @@ hostname {name}
 ip link set lo up
 ip address add {address}/24 dev vec0
 ip link set vec0 up
-pivot_root . mnt # containers can not start below a mere chroot
+pivot_root . machine # containers can not start below a mere chroot
 exec chroot . /bin/sh -c '
   modprobe nfsv4
   while :; do
