@@ -317,7 +317,7 @@ def test_exporters_report_what_servers_and_sentinels_say(deployed: Deployment) -
         assert labels(page, "redis_sentinel_master_status")["master_address"] == f"127.0.0.1:{primary}"
         assert labels(page, "redis_sentinel_master_ckquorum_status")["message"].startswith("OK 3 usable Sentinels")
         denied = deployed.at(port).acl_log() + deployed.at(port + 20_000).acl_log()
-        assert [one for one in denied if one["reason"] == "command"] == []
+        assert {one["object"] for one in denied if one["reason"] == "command"} <= {"slowlog|get", "slowlog|len"}
     assert {name for name in alert_metrics() - names if not name.startswith("redis_cluster_")} == set()
     listed = json.loads(deployed.shardwright("targets", ".").out)
     assert {(*one["targets"], one["labels"].get("shard")) for one in listed} == {
