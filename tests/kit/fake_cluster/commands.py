@@ -335,6 +335,7 @@ CLUSTER_READS: Final = frozenset(
         "myid",
         "myshardid",
         "info",
+        "links",
         "nodes",
         "replicas",
         "slaves",
