@@ -29,7 +29,7 @@ from tests.kit.writer import writing
 
 from shardwright.adapters.clock import RealClock
 from shardwright.frontends.cli import main
-from shardwright.storage.control.restore_keys import KeyWriter
+from shardwright.storage.control.restore_keys import StreamKeyWriter
 
 pytestmark = pytest.mark.engine
 PASSWORD = "p@ss/word with 100% of #signs"
@@ -354,6 +354,9 @@ def test_one_shard_comes_back_and_newer_keys_stay(folder: Path, other: Site) -> 
     with other.clients() as clients:
         newer = next(f"k{n}" for n in range(100) if clients.keyslot(f"k{n}") < 5_462)
         clients.set(newer, "newer")
+        assert_refused(
+            run("restore", str(other.directory), "--from", str(folder), "--shard", "x"), "[shard-not-in-backup]"
+        )
         done = run("restore", str(other.directory), "--from", str(folder), "--shard", "shard-1")
         assert done.exit_code == 0, done.output
         assert clients.get(newer) == b"newer"
@@ -386,14 +389,14 @@ def test_a_killed_restore_of_one_shard_is_not_proved(folder: Path, other: Site, 
 
 
 def test_a_value_that_differs_fails_the_proof(folder: Path, other: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    finish = KeyWriter.finish
+    finish = StreamKeyWriter.finish
 
-    def finish_and_change(writer: KeyWriter) -> None:
+    def finish_and_change(writer: StreamKeyWriter) -> None:
         finish(writer)
         with other.clients() as clients:
             clients.zadd("scores", {"m7": 0.5}, xx=True)
 
-    monkeypatch.setattr(KeyWriter, "finish", finish_and_change)
+    monkeypatch.setattr(StreamKeyWriter, "finish", finish_and_change)
     assert_refused(restored(other, folder), "the zset b'scores'")
 
 

@@ -91,14 +91,9 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     one, other = (host for host in hosts if host.address in members)
     lab.stop(one, other)
     lab.reset(one, other)
-    refused = site.shardwright("restore", ".", "--from", "sets", "--shard", "shard-9", "--allow", "loses-shard")
-    assert "[shard-not-in-backup]" in refused.err, refused
-    refused = site.shardwright("restore", ".", "--from", "sets", "--shard", "shard-1", "--allow", "loses-shard")
-    assert "[shard-not-lost]" in refused.err, refused
-    assert site.untouched(*{*hosts} - {one, other})
     assert "no member of shard-2 owns slots" in site.shardwright("status", ".").out
-    said = succeed(site, "restore . --from sets --shard shard-2 --allow loses-shard")
-    assert TOOK.search(said.splitlines()[-1])
+    said = succeed(site, "restore . --from sets --allow loses-shard")
+    assert TOOK.search(said)
     assert_back(one, 6, KEYS | newer)
     succeed(site, "verify .")
 

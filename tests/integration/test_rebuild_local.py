@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+import signal
 import subprocess
 import sys
 import threading
@@ -22,6 +24,7 @@ from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, client
 from tests.kit.ports import block
 from tests.kit.servers import bundled_binary
+from tests.kit.stale_readers import stale_readers
 
 pytestmark = pytest.mark.engine
 KEYS = {f"key-{n}": f"value-{n}" for n in range(600)}
@@ -100,6 +103,17 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
         assert local.run().changed_nothing
 
 
+def killed_pyinfra(
+    local: Local, number: str, moment: str, victim: str, words: list[str]
+) -> subprocess.CompletedProcess[str]:
+    """See `tests.kit.killed_backup`."""
+    line = [sys.executable, "-m", "tests.kit.killed_backup", number, moment, victim, "pyinfra", *words]
+    environ = {**local.environ(), "PYTHONPATH": str(ROOT)}
+    done = subprocess.run(line, cwd=local.directory, env=environ, input="", capture_output=True, text=True, check=False)
+    print(done.returncode, done.stdout.partition("\n")[0], flush=True)
+    return done
+
+
 def play(made: Deployment, role: str, variable: str) -> None:
     """Run a role of the collection."""
     words = [str(BIN / "ansible"), "localhost", "-m", "include_role", "-a", f"name=shardwright.deploy.{role}"]
@@ -148,16 +162,12 @@ def test_a_kill_at_each_effect_of_a_restore_serves_no_half(tmp_path: Path, victi
         held = {port: client("127.0.0.1", port).dbsize() for port in local.ports}
         lose_all_hosts(local)
         words = local.words("restore", "--data", "from_backup=sets", "--data", f"server={bundled_binary()}")[1:]
-        environ, opening = {**local.environ(), "PYTHONPATH": str(ROOT)}, 0
+        opening = 0
         with clients_at_the_door(local.ports) as entered:
             for turn in range(40):
                 effect = ("1", "after") if opening else (str(turn // 2 + 1), ("before", "after")[turn % 2])
                 effect = ("0", "after") if victim == "server" and opening > 1 else effect  # its files are still closed
-                line = [sys.executable, "-m", "tests.kit.killed_backup", *effect, victim, "pyinfra", *words]
-                done = subprocess.run(
-                    line, cwd=tmp_path, env=environ, input="", capture_output=True, text=True, check=False
-                )
-                print(done.returncode, done.stdout.partition("\n")[0], flush=True)
+                done = killed_pyinfra(local, *effect, victim, words)
                 if " effect " not in done.stdout:
                     break
                 opening += bool(opening or ("killed after" in done.stdout and "'DEL'" in done.stdout))
@@ -168,3 +178,42 @@ def test_a_kill_at_each_effect_of_a_restore_serves_no_half(tmp_path: Path, victi
         with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as cluster:
             assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
         assert {client("127.0.0.1", port).fcall_ro("greet", 0) for port in local.ports} == {"hello"}
+
+
+def lose_a_shard(local: Local) -> list[int]:
+    """Kill the servers of the middle slots, and delete all their files. Returns their ports."""
+    with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as cluster:
+        ports = [node.port for node in cluster.nodes_manager.slots_cache[8_000]]
+    for port in ports:
+        os.kill(client("127.0.0.1", port).info("server")["process_id"], signal.SIGKILL)
+        subprocess.run(["rm", "-rf", *local.base.glob(f"*/{local.name}/{port}*")], check=True)
+    return ports
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("victim", ["tool", "server"])
+def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, victim: str) -> None:
+    """Each run starts from what the last one left."""
+    with claimed(tmp_path) as local:
+        del local.ports[3:]
+        settings = "settings: {repl-diskless-sync-delay: 0, cluster-node-timeout: 5000}"
+        local.write(local.spec(settings).replace("replicas: 1", "replicas: 0"))
+        assert local.run().proved
+        fill_in(local)
+        assert local.shardwright("backup", ".", "--to", "sets").code == 0
+        data = ("from_backup=sets", "allow=loses-shard", f"server={bundled_binary()}")
+        words = local.words("restore", *(word for value in data for word in ("--data", value)))[1:]
+        kills = ""
+        with stale_readers(lose_a_shard(local), CANARY, KEYS) as seen:
+            for turn in range(60):
+                done = killed_pyinfra(local, str(turn // 2 + 1), ("before", "after")[turn % 2], victim, words)
+                kills += done.stdout
+                if " effect " not in done.stdout:
+                    break
+            assert done.returncode == 0, done.stdout + done.stderr
+            eventually(lambda: seen["right"] >= 200, "clients read the restored keys")
+        assert (seen["wrong"], "FLUSHALL" in kills, "ADDSLOTSRANGE" in kills) == (0, True, True)
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as cluster:
+            assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
+        assert local.run("drift").code == 0

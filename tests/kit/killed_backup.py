@@ -25,15 +25,21 @@ _COUNTED = {
     ("FUNCTION", "LOAD"),
     ("ACL", "SETUSER"),
 }
+_OF_LOST_SHARDS = {
+    ("CONFIG", "SET"),
+    ("FLUSHALL",),
+    *(("CLUSTER", word) for word in ("MEET", "FORGET", "ADDSLOTSRANGE")),
+}
 
 
 def watch(fatal: int, moment: str, victim: str) -> None:
     """Number the effects of this process."""
     from shardwright.adapters.resp import RespTransport
     from shardwright.storage.control.copy_shard import ShardCopier
-    from shardwright.storage.control.restore_keys import KeyWriter
+    from shardwright.storage.control.restore_keys import StreamKeyWriter
 
     numbers = count(1)
+    counted = _COUNTED | _OF_LOST_SHARDS if "allow=loses-shard" in sys.argv else _COUNTED
 
     def wrap(owner: object, name: str, described: Callable[..., tuple[object, object]]) -> None:
         real = getattr(owner, name)
@@ -52,8 +58,8 @@ def watch(fatal: int, moment: str, victim: str) -> None:
     if "backup" in sys.argv:
         wrap(os, "fsync", lambda _: ("fsync", ""))
     wrap(ShardCopier, "_receive", lambda _, step, *__: ("snapshot", step.node))
-    wrap(KeyWriter, "write", lambda writer, *_: ("keys", writer.shard.primary))
-    wrap(RespTransport, "_ask_one", lambda _, lane, batch, __: ({c[:2] for c in batch} & _COUNTED, lane[0]))
+    wrap(StreamKeyWriter, "write", lambda writer, *_: ("keys", writer.shard.primary))
+    wrap(RespTransport, "_ask_one", lambda _, lane, batch, __: ({c[:2] for c in batch} & counted, lane[0]))
 
 
 def listener(seat: str) -> int:

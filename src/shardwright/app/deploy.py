@@ -14,7 +14,10 @@ from shardwright.app.run_and_record import Done, carry_out
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.plan import worded
+from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
+from shardwright.modes.mode import RunResult
+from shardwright.modes.run_context import RunContext
 
 
 def deploy(session: Session) -> Done:
@@ -23,12 +26,15 @@ def deploy(session: Session) -> Done:
     Raises:
         ShardwrightError: the deploy failed. If the result is only unhealthy, the report says so.
     """
-    saved_plan = session.options.saved_plan
-    return carry_out(
-        session,
-        lambda context, told: session.mode.deploy(context, extra_findings=told, saved_plan=saved_plan),
-        first=lambda: _prepare_rewritten_servers(session),
-    )
+
+    def work(context: RunContext, told: Iterable[Finding]) -> RunResult:
+        if (backups := session.options.lost_from) is not None:
+            from shardwright.app.restore_lost import restore_lost  # most deploys don't need its imports
+
+            told = (*told, *restore_lost(session, context, backups))
+        return session.mode.deploy(context, extra_findings=told, saved_plan=session.options.saved_plan)
+
+    return carry_out(session, work, first=lambda: _prepare_rewritten_servers(session))
 
 
 def _prepare_rewritten_servers(session: Session) -> None:

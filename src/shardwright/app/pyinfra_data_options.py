@@ -20,15 +20,18 @@ def read_options(options: Options, given: Mapping[str, object]) -> Options:
     Raises:
         SpecError: a value is not valid.
     """
+    allow = run_options.read_consents(str(given.get("allow", "")).split(","))
     return replace(
         options,
-        allow=run_options.read_consents(str(given.get("allow", "")).split(",")),
+        allow=allow,
         bytes_per_second=run_options.read_bandwidth(str(given["bandwidth"])) if "bandwidth" in given else None,
         restart=run_options.read_switch("restart", given.get("restart", "yes")),
         primary=str(given.get("primary", "")),
         even_primaries=run_options.read_switch("rebalance_primaries", given.get("rebalance_primaries", "no")),
         identity=read_path(given, "identity"),
         signers=read_path(given, "signers"),
+        lost_from=read_path(given, "from_backup") if "loses-shard" in allow else None,
+        server=read_path(given, "server"),
     )
 
 

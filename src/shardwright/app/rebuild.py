@@ -45,7 +45,6 @@ class Rebuild:
     Attributes:
         environment: the environment as `cluster.yml` describes it.
         source: the backup set.
-        server: see `local_engine`.
         complete: whether the data is restored, so that clients may be let in.
         steps: the steps on the cluster so far, in the words of plans.
         findings: for the report.
@@ -53,7 +52,6 @@ class Rebuild:
 
     environment: Environment
     source: SetReader
-    server: Path | None = None
     complete: bool = False
     steps: tuple[str, ...] = ()
     findings: tuple[Finding, ...] = ()
@@ -71,19 +69,18 @@ class Rebuild:
         return replace(self.environment, spec=replace(spec, security=restore_access.opening(spec.security, spec.name)))
 
 
-def prepare(environment: Environment, place: Path, server: Path | None, options: Options) -> Rebuild:
+def prepare(environment: Environment, place: Path, options: Options) -> Rebuild:
     """Choose the backup and check its files. Contacts no host.
 
     Args:
         environment: the environment of the hosts.
         place: see `find_set`.
-        server: see `local_engine`.
         options: the options of the run.
 
     Raises:
         ShardwrightError: there is no complete backup, or see `open_set`.
     """
-    return Rebuild(environment, open_backup(find_set(place, environment.spec.name), options), server)
+    return Rebuild(environment, open_backup(find_set(place, environment.spec.name), options))
 
 
 def is_complete(session: Session, inspections: Collection[HostInspection]) -> bool:
@@ -154,7 +151,7 @@ def fill(session: Session, rebuild: Rebuild) -> None:
             rebuild.steps = _form(session, context)
             if not is_restored(session, context.transport):
                 plan = plan_restore(session, backup, context.transport, closed=True)
-                write_backup(session, context, rebuild.source, plan, rebuild.server)
+                write_backup(session, context, rebuild.source, plan, session.options.server)
                 rebuild.steps = (*rebuild.steps, *map(str, plan.steps))
                 keys = count(backup.keys, "key")
                 text = f"{keys} of {backup.name} are restored; writes after {backup.made} are missing"

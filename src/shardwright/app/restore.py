@@ -10,15 +10,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
-from functools import partial, reduce
-from operator import sub
+from functools import partial
+from itertools import count
 from pathlib import Path
 
 from shardwright.adapters.command_stream import CommandStream
 from shardwright.app.data_access import connect, free_memory, members, note_keeper, undisturbed, unfinished_restore
 from shardwright.app.local_engine import local_engine
 from shardwright.app.session import Options, Session
-from shardwright.errors import PlanError
+from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.backup import BackupSet, LoadFunctions, RestoreShard, SaveSnapshot, ShardSnapshot
 from shardwright.model.consent import missing_consent
@@ -26,24 +26,24 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Until
 from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
-from shardwright.model.slots import ALL_SLOTS
-from shardwright.model.wire import ReplyError, Silence
+from shardwright.model.slots import slot_of
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
-from shardwright.server.commands import END_RESTORE, begin_restore, load_function, try_value
+from shardwright.server.commands import END_RESTORE, begin_restore, load_function, restore_key
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number
 from shardwright.spec.model import ClusterSpec
 from shardwright.storage.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
-from shardwright.storage.control.restore_keys import KeyWriter, failed, restore_keys
+from shardwright.storage.control.restore_keys import KeyWriter, StreamKeyWriter, failed, restore_keys
 from shardwright.storage.control.restore_proof import differing_samples, missing_data, require_none
 from shardwright.storage.control.set_reader import SetReader, open_set
 from shardwright.storage.control.snapshot_keys import read_keys
-from shardwright.storage.control.snapshot_server import SEAT, SLOWEST, available_memory, check_snapshot, loaded_snapshot
+from shardwright.storage.control.snapshot_server import SEAT, SLOWEST, available_memory, loaded_snapshot
 from shardwright.storage.restore_hazards import Room, memory_hazards
 
 CONSENT = "overwrites-keys"
@@ -85,10 +85,14 @@ def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, c
             raise PlanError("restore-unfinished", text, hint=hint)
         if not (begun or closed):
             _require_empty(shards, transport)
-    _require_memory(session, backup.shards, shards, transport)
+    require_memory(session, backup.shards, shards, transport)
+    return RestorePlan(backup, shards, snapshots_needed(session, shards))
+
+
+def snapshots_needed(session: Session, shards: Sequence[ShardState]) -> tuple[SaveSnapshot, ...]:
+    """Return the steps that save restored data, if the servers have snapshots, but no append-only file."""
     persistence = session.environment.spec.persistence
-    saves = tuple(SaveSnapshot(shard.primary) for shard in shards if persistence.save and not persistence.aof)
-    return RestorePlan(backup, shards, saves)
+    return tuple(SaveSnapshot(shard.primary) for shard in shards if persistence.save and not persistence.aof)
 
 
 def _require_empty(shards: Sequence[ShardState], transport: Transport) -> None:
@@ -99,7 +103,7 @@ def _require_empty(shards: Sequence[ShardState], transport: Transport) -> None:
             raise PlanError("restore-not-empty", text, hint=hint)
 
 
-def _require_memory(
+def require_memory(
     session: Session,
     snapshots: Sequence[ShardSnapshot],
     shards: Sequence[ShardState],
@@ -107,6 +111,7 @@ def _require_memory(
     *,
     adds: bool = False,
 ) -> None:
+    """Raise ``hazard-not-allowed`` if the data may not fit. See `memory_hazards`."""
     infos = {seat: read_info(transport, seat) for seat in members(shards)}
     loads = {seat: ServerLoad.of(info) for seat, info in infos.items()}
     free, pods = free_memory(session, loads), session.environment.spec.kubernetes
@@ -150,25 +155,32 @@ def write_backup(
     """
     transport, keeper, replace = context.transport, note_keeper(plan.targets), CONSENT in context.allowed
     functions: dict[str, bytes] = {}
-    before = _primaries(plan.targets, transport)
-    with local_engine(server) as program, _writers(session, plan.targets, replace=replace) as writers:
+    before = primaries(plan.targets, transport)
+    with local_engine(server) as program, _writers(session, plan.targets, transport, replace=replace) as writers:
         for snapshot in plan.backup.shards:
-            with _loaded(source, snapshot, program, plan.targets, context) as reader:
+            with loaded(source, snapshot, program, writers, context) as reader:
                 ask(transport, keeper, begin_restore(plan.backup.name))
-                _write(snapshot, reader, writers, context)
-                require_none(fault for writer in writers for fault in differing_samples(writer, reader, transport))
+                write_keys(snapshot, reader, writers, context)
+                require_none(fault for writer in writers for fault in differing_samples(writer, reader))
                 functions |= read_functions(reader, SEAT)
     for shard in plan.targets:
         ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
-    _save([step for step in plan.saves if step.node != keeper], plan.backup, context)
     alone = not replace and "serves-partial-data" not in context.allowed  # otherwise, there may be keys of clients
-    require_none(missing_data(writers, functions, plan.backup.expiring, transport, exact=alone))
-    _require_unchanged(before, session, transport)
-    ask(transport, keeper, END_RESTORE)
-    _save([step for step in plan.saves if step.node == keeper], plan.backup, context)  # last, to omit the marker
+    require_none(missing_data(writers, functions, plan.backup.expiring, exact=alone, marked=True))
+    with _saved(plan.saves, keeper, plan.backup, context):
+        _require_unchanged(before, session, transport)
+        ask(transport, keeper, END_RESTORE)
 
 
-def _primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, tuple[str, int]]:
+@contextmanager
+def _saved(saves: Sequence[SaveSnapshot], keeper: Seat, backup: BackupSet, context: RunContext) -> Iterator[None]:
+    """Save around a block that ends the restore. The keeper saves last, so that its snapshot has no marker."""
+    save([step for step in saves if step.node != keeper], backup, context)
+    yield
+    save([step for step in saves if step.node == keeper], backup, context)
+
+
+def primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, tuple[str, int]]:
     """Return values that change when a primary loses keys. Key counts can't show that, because keys also expire."""
     infos = {str(shard.primary): read_info(transport, shard.primary) for shard in shards}
     return {name: (info.get("run_id", ""), number(info, "evicted_keys")) for name, info in infos.items()}
@@ -178,32 +190,11 @@ def _require_unchanged(
     before: Mapping[str, tuple[str, int]], session: Session, transport: Transport, *, clients: bool = False
 ) -> None:
     """With `clients` that write meanwhile, a cache may evict keys as it always does."""
-    after = _primaries(session.mode.settled_shards(transport), transport)
+    after = primaries(session.mode.settled_shards(transport), transport)
     for name, (process, _) in sorted(before.items() - after.items()):
         if not clients or name not in after or after[name][0] != process:
             raise failed(f"{name} has restarted, been replaced, or evicted keys during the restore")
         session.warn(f"{name} has evicted keys during the restore")
-
-
-def require_lost_shard(session: Session, source: SetReader, name: str, server: Path | None) -> None:
-    """Before a deploy gives up lost slots: check that this shard of the set has them all, and is readable.
-
-    Raises:
-        ShardwrightError: ``shard-not-lost``, ``shard-not-in-backup``, ``snapshot-refused``.
-    """
-    snapshot = source.shard(name)
-    with session.context() as context:
-        session.find_servers(context.progress)
-        served = [row.slots for row in session.mode.status(context).shards]
-    if others := reduce(sub, served, ALL_SLOTS - snapshot.slots):
-        text = f"no server has the slots {others}, and {name} of the backup has only {snapshot.slots}"
-        hint = (
-            f"name the lost shard; if there are several:  shardwright deploy {ENVIRONMENT} --data allow=loses-shard  "
-            "then restore each with --shard"
-        )
-        raise PlanError("shard-not-lost", text, hint=hint)
-    with local_engine(server) as program, source.plain(snapshot.file) as file:
-        check_snapshot(program, file)
 
 
 def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
@@ -221,24 +212,21 @@ def restore_shard(session: Session, source: SetReader, name: str, server: Path |
         keeper, begun = note_keeper(shards), unfinished_restore(shards, transport).split("; ")
         others = [note for note in begun if note and not note.endswith(option)]
         begin = begin_restore("; ".join((*others, source.backup.name + option)))
-        if "loses-shard" in context.allowed:  # the shard is empty now, even if a check below refuses
-            ask(transport, keeper, begin)
-        _require_memory(session, [snapshot], shards, transport, adds=True)
+        require_memory(session, [snapshot], shards, transport, adds=True)
         owners = [shard for shard in shards if shard.slots & snapshot.slots]
-        before = _primaries(owners, transport)
+        before = primaries(owners, transport)
         with (
-            _loaded(source, snapshot, program, shards, context) as reader,
-            _writers(session, shards, replace=CONSENT in context.allowed) as writers,
+            _writers(session, shards, transport, replace=CONSENT in context.allowed) as writers,
+            loaded(source, snapshot, program, writers, context) as reader,
         ):
             ask(transport, keeper, begin)
-            _write(snapshot, reader, writers, context)
-            if differing := [text for writer in writers for text in differing_samples(writer, reader, transport)]:
+            write_keys(snapshot, reader, writers, context)
+            if differing := [text for writer in writers for text in differing_samples(writer, reader)]:
                 session.warn(f"{differing[0]}; that is right only if a client has changed it")
-        _require_unchanged(before, session, transport, clients=True)
-        saves = (kept := session.environment.spec.persistence).save and not kept.aof
-        _save([SaveSnapshot(s.primary) for s in owners if saves and s.primary != keeper], source.backup, context)
-        ask(transport, keeper, begin_restore("; ".join(others)) if others else END_RESTORE)
-        _save([SaveSnapshot(keeper)] if saves else [], source.backup, context)  # last, to omit the marker
+        saves = snapshots_needed(session, [shard for shard in shards if shard in owners or shard.primary == keeper])
+        with _saved(saves, keeper, source.backup, context):
+            _require_unchanged(before, session, transport, clients=True)
+            ask(transport, keeper, begin_restore("; ".join(others)) if others else END_RESTORE)
     return _step(snapshot)
 
 
@@ -247,40 +235,48 @@ def _step(snapshot: ShardSnapshot) -> RestoreShard:
 
 
 @contextmanager
-def _writers(session: Session, shards: Sequence[ShardState], *, replace: bool) -> Iterator[list[KeyWriter]]:
+def _writers(
+    session: Session, shards: Sequence[ShardState], transport: Transport, *, replace: bool
+) -> Iterator[list[KeyWriter]]:
     with ExitStack() as streams:
         opened = (streams.enter_context(closing(CommandStream(partial(connect, session, s.primary)))) for s in shards)
-        yield [KeyWriter(shard, stream, replace) for shard, stream in zip(shards, opened, strict=True)]
+        yield [
+            StreamKeyWriter(shard, transport, stream=stream, replace=replace)
+            for shard, stream in zip(shards, opened, strict=True)
+        ]
 
 
 @contextmanager
-def _loaded(
-    source: SetReader, snapshot: ShardSnapshot, program: Path, shards: Sequence[ShardState], context: RunContext
+def loaded(
+    source: SetReader, snapshot: ShardSnapshot, program: Path, writers: Sequence[KeyWriter], context: RunContext
 ) -> Iterator[Transport]:
     """Provide a throw-away server with a snapshot whose values the cluster can read, and report the step."""
     context.progress(ProgressEvent(Moment.STARTED, str(_step(snapshot))))
     with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
         if context.lock is not None:
             context.lock.require()
-        _require_readable(reader, shards, context.transport)
+        _require_readable(reader, writers[0])
         yield reader
     context.progress(ProgressEvent(Moment.FINISHED, str(_step(snapshot))))
 
 
-def _require_readable(reader: Transport, shards: Sequence[ShardState], transport: Transport) -> None:
+def _require_readable(reader: Transport, writer: KeyWriter) -> None:
     _, rows = next(read_keys(reader), (0, []))
     if not rows:
         return
-    seat, value = note_keeper(shards), min((value for _, _, value in rows), key=len)
-    answer = transport.ask({seat: [try_value(value)]}, timeout=SECONDS)[seat]
-    said = None if isinstance(answer, Silence) else answer[0]
-    if isinstance(said, ReplyError) and reason_of(said.message) is RefusalReason.UNREADABLE_VALUE:
-        text = f"{seat} can't read the values of the engine on this machine: {said.message}; nothing was written"
+    key = next(key for n in count() if slot_of(key := b"shardwright:trial:%d" % n) in writer.shard.slots)
+    try:
+        writer.ask([restore_key(key, b"1", min((value for _, _, value in rows), key=len))], 0)  # expired: not stored
+    except ShardwrightError as error:
+        if reason_of(error.message) is not RefusalReason.UNREADABLE_VALUE:
+            raise
+        text = f"the cluster can't read the values of the engine on this machine: {error.message}; nothing was written"
         hint = "install the cluster's engine on this machine, and name its server: --server /usr/bin/valkey-server"
-        raise PlanError("restore-engine-older", text, hint=hint)
+        raise PlanError("restore-engine-older", text, hint=hint) from error
 
 
-def _write(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWriter], context: RunContext) -> None:
+def write_keys(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWriter], context: RunContext) -> None:
+    """Run `restore_keys` with progress and the bandwidth limit, and compare its count with the manifest."""
     limit, step = BandwidthLimit(context.clock, context.bytes_per_second), _step(snapshot)
     progress = spaced(context.progress, context.clock.now)
 
@@ -293,7 +289,7 @@ def _write(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWrit
         raise failed(f"{snapshot.file} has {found:,} keys without a time to live, and its manifest says {wanted:,}")
 
 
-def _save(steps: Sequence[SaveSnapshot], backup: BackupSet, context: RunContext) -> None:
+def save(steps: Sequence[SaveSnapshot], backup: BackupSet, context: RunContext) -> None:
     """Save the data, so that a crash does not bring back a snapshot with half of it."""
     phase = Phase("save", (), Until.WHOLE, SECONDS * len(steps) + backup.size / SLOWEST)
     for seat, why in save_snapshots([step.node for step in steps], phase, context).items():

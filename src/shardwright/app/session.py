@@ -62,6 +62,8 @@ class Options:
         reports: directory of the records, on the control machine.
         identity: the private key that decrypts backups.
         signers: the keys that are trusted to sign backups; None: backups need no signature.
+        lost_from: the backups from which a deploy restores lost shards; None: it restores none.
+        server: the program on this machine that reads their snapshots; None: the bundled engine.
     """
 
     allow: tuple[str, ...] = ()
@@ -73,6 +75,8 @@ class Options:
     reports: Path = Path("reports")
     identity: Path | None = None
     signers: Path | None = None
+    lost_from: Path | None = None
+    server: Path | None = None
 
 
 Progresses = Callable[[], AbstractContextManager[Progress]]

@@ -79,6 +79,17 @@ class AddSlots:
 
 
 @dataclass(frozen=True, slots=True)
+class RestoreSlots:
+    """Replace the keys of a primary without slots by those that a backup has in `slots`."""
+
+    node: Seat
+    slots: SlotSet
+
+    def __str__(self) -> str:
+        return f"restore the keys of {len(self.slots):,} slots ({self.slots}) on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
 class Meet:
     """Introduce `node` to `peer` with CLUSTER MEET."""
 
@@ -224,6 +235,7 @@ Step = (
     Configure
     | SetEpoch
     | AddSlots
+    | RestoreSlots
     | Meet
     | Replicate
     | ForceFullResync
@@ -261,6 +273,7 @@ class Until(StrEnum):
     - `REPLICATING`: every node of a `Replicate` reports its new primary.
     - `WHOLE`: every node is in its place, all views agree, all links are up, and every node reports the state ok.
     - `CONFIGURED`: the servers report the new settings.
+    - `WRITABLE`: the servers report the new settings, and the cluster state ok.
     - `TESTED`: the servers report the new settings, and are still healthy a moment later.
     - `LOADED`: the copied functions are loaded.
     - `CLOSED`: no slot is migrating or importing.
@@ -288,6 +301,7 @@ class Until(StrEnum):
     REPLICATING = "replicating"
     WHOLE = "whole"
     CONFIGURED = "configured"
+    WRITABLE = "writable"
     TESTED = "tested"
     LOADED = "loaded"
     CLOSED = "closed"

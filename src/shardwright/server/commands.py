@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from shardwright.model.secret import Secret
+from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Command, Reply
 
 FLUSH_ALL: Command = ("FLUSHALL",)
@@ -75,9 +76,31 @@ def packed_restores(rows: Iterable[tuple[bytes, bytes, bytes]], *, replace: bool
     return [form % (len(key), key, len(expires), expires, len(value), value) for key, expires, value in rows]
 
 
-def try_value(value: bytes) -> Command:
-    """Test whether the server with `RESTORING` can read a DUMP payload. The key has expired, so it is not stored."""
-    return ("RESTORE", f"{{{RESTORING}}}:trial", 1, value, "ABSTTL")
+def restore_key(key: bytes, expires: bytes, value: bytes) -> Command:
+    """Create one key; see `packed_restores`."""
+    return ("RESTORE", key, expires, value, "ABSTTL")
+
+
+_CALL_EACH = """
+local replies, at = {}, 1
+while at <= #ARGV do
+    local words = {}
+    for n = 1, tonumber(ARGV[at]) do words[n] = ARGV[at + n] end
+    replies[#replies + 1], at = redis.call(unpack(words)), at + #words + 1
+end
+return replies
+"""
+
+
+def as_owner_of(slots: SlotSet, commands: Iterable[Command]) -> tuple[Command, ...]:
+    """Run commands on keys of unowned slots, in a transaction that takes the slots and drops them again.
+
+    No client or peer sees the server own them. A script runs the commands, because a server checks the slots of other
+    commands when it queues them. The second part of the last reply lists their replies.
+    """
+    bounds = [bound for r in slots.ranges() for bound in (r.first, r.last)]
+    script: Command = ("EVAL", _CALL_EACH, 0, *(word for command in commands for word in (len(command), *command)))
+    return ("MULTI",), ("CLUSTER", "ADDSLOTSRANGE", *bounds), script, ("CLUSTER", "DELSLOTSRANGE", *bounds), ("EXEC",)
 
 
 def config_set(name: str, value: str | Secret) -> Command:

@@ -80,7 +80,6 @@ _BY_TEXT = (
     ("invalid password", RefusalReason.UNAUTHORISED),
     ("This instance has cluster support disabled", RefusalReason.CLUSTER_DISABLED),
     ("Target instance replied with error: BUSYKEY ", RefusalReason.KEY_EXISTS),
-    ("DUMP payload version or checksum are wrong", RefusalReason.UNREADABLE_VALUE),
     ("Unknown node ", RefusalReason.UNKNOWN_NODE),
     ("I don't know about node ", RefusalReason.UNKNOWN_NODE),
     ("You should send CLUSTER FAILOVER to a replica", RefusalReason.NOT_A_REPLICA),
@@ -96,11 +95,12 @@ _BY_TEXT = (
     ("Another child process is active", RefusalReason.SAVING),
 )
 """How the texts start, after the code."""
-_OF_SETTINGS = (
+_INSIDE = (
+    ("DUMP payload version or checksum are wrong", RefusalReason.UNREADABLE_VALUE),
     ("The operating system is not able to handle the specified number of clients", RefusalReason.TOO_FEW_FILES),
     ("can't set immutable config", RefusalReason.IMMUTABLE),
 )
-"""These texts come after the name of the setting."""
+"""These texts may come after other words, such as the name of a setting."""
 
 
 def reason_of(message: str) -> RefusalReason:
@@ -109,7 +109,7 @@ def reason_of(message: str) -> RefusalReason:
     if code in _BY_CODE:
         return _BY_CODE[code]
     reasons = [reason for start, reason in _BY_TEXT if text.startswith(start)]
-    reasons += [reason for words, reason in _OF_SETTINGS if words in text]
+    reasons += [reason for words, reason in _INSIDE if words in text]
     return next(iter(reasons), RefusalReason.OTHER)
 
 

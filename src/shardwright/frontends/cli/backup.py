@@ -200,7 +200,7 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     """Deploy a new cluster with the data of a backup. Clients can't log in before all data is there.
 
     With --shard or --allow serves-partial-data, write into a cluster that runs. Clients see the keys arrive.
-    With --shard and --allow loses-shard, deploy first. With --allow adopts-mount, repair stale NFS mounts first.
+    With --allow loses-shard, restore only lost shards. With --allow adopts-mount, repair stale NFS mounts first.
     """
     from shardwright.app.pyinfra_data_options import read_options
     from shardwright.app.rebuild import CONSENT
@@ -213,9 +213,12 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     given |= {name: str(value) for name, value in {"from_backup": place, "allow": allowed, **more}.items() if value}
     options = read_options(Options(), given)
     began = time.monotonic()
-    if not dry:
-        _repair(environment, place, shard, options, given)
-    if shard is None and CONSENT not in options.allow:
+    deploys = shard is None and CONSENT not in options.allow
+    if options.lost_from is not None and not deploys:
+        raise click.UsageError(f"--allow loses-shard finds the lost shards itself: leave out --shard and {CONSENT}")
+    if deploys:
+        if "adopts-mount" in options.allow and not dry:
+            _remount(environment, place, options)
         data = [f"{name}={value}" for name, value in given.items()]
         click.get_current_context().invoke(deploy, environment=environment, dry=dry, limits=(), data=data)
         return
@@ -226,24 +229,13 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     click.echo(said if dry else f"{said} ({duration(time.monotonic() - began)})")
 
 
-def _repair(environment: str, place: Path, shard: str | None, options: Options, given: dict[str, str]) -> None:
-    """Runs the command that gives up a lost shard or export, if that is allowed, and the backup can replace it."""
-    from shardwright.app.pyinfra_data_options import read_path
-    from shardwright.app.rebuild import CONSENT
-    from shardwright.app.restore import open_backup, require_lost_shard
+def _remount(environment: str, place: Path, options: Options) -> None:
+    """Runs the command that gives up a lost export, if the backup can replace it."""
+    from shardwright.app.restore import open_backup
     from shardwright.storage.control.backup_directory import find_set
 
-    if shard is not None and "loses-shard" in options.allow:
-        names = sorted(given.keys() - {"from_backup", "identity", "server", "signers"})
-        words = ["deploy", environment, *(f"--data={name}={given[name]}" for name in names)]
-    elif shard is None and "adopts-mount" in options.allow and CONSENT not in options.allow:
-        words = ["storage", "remount", environment, *(f"--allow={name}" for name in options.allow)]
-    else:
-        return
-    source = open_backup(find_set(place, read_environment(find_file(environment)).spec.name), options)
-    if shard is not None:
-        with _session(environment, options, restores=True) as session:
-            require_lost_shard(session, source, shard, read_path(given, "server"))
+    open_backup(find_set(place, read_environment(find_file(environment)).spec.name), options)
+    words = ["storage", "remount", environment, *(f"--allow={name}" for name in options.allow)]
     if code := subprocess.call([sys.executable, "-P", "-m", "shardwright.frontends.cli", *words]):
         click.echo("nothing was restored; fix that, then run the same restore again", err=True)
         sys.exit(code)

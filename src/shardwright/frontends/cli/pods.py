@@ -42,7 +42,7 @@ def deploy_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Seq
     with unchanged():
         given = _given(data, (*_DEPLOY, *_RESTORE), limits)
         options = read_options(Options(reports=Path(given.get("reports", "reports"))), given)
-    if "from_backup" in given:
+    if "from_backup" in given and options.lost_from is None:
         _rebuild_pods(environment, given, options, dry=dry)
     if dry:
         click.get_current_context().invoke(plan, environment=environment, full=True, even=options.even_primaries)
@@ -52,13 +52,12 @@ def deploy_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Seq
 
 def _rebuild_pods(environment: str, given: Mapping[str, str], options: Options, *, dry: bool) -> NoReturn:
     """Deploys new pods with the data of a backup, and exits."""
-    from shardwright.app.pyinfra_data_options import read_path
     from shardwright.app.rebuild import prepare
     from shardwright.app.rebuild_pods import rebuild_pods
     from shardwright.report import terminal
 
     loaded = read_environment(find_file(environment))
-    rebuild = prepare(loaded, Path(given["from_backup"]), read_path(given, "server"), options)
+    rebuild = prepare(loaded, Path(given["from_backup"]), options)
     if dry:
         click.echo(f"would restore {rebuild.source.folder}: {rebuild.source.backup}")
         sys.exit(0)

@@ -18,14 +18,15 @@ from shardwright.platforms.hosts.removal import Removal
 
 def cluster() -> None:
     """The main deploy: turns bare hosts into a proved cluster. On Kubernetes, one operation does everything."""
-    if not run_of(current_host()[1]).hosts:
-        if host.data.get("from_backup") is not None:
+    run = run_of(current_host()[1])
+    if not run.hosts:
+        if run.rebuild is not None:
             _restore()
         form.form(name="Make the pods, form and verify the cluster")
         return
     operations.lock(name="Take the cluster's lock")
     operations.look(name="Look at the hosts")
-    if host.data.get("from_backup") is not None:
+    if run.rebuild is not None:
         _restore()
     if host.data.get("plan") is not None:
         form.check_saved_plan(name="Check that the plan still fits")

@@ -84,11 +84,11 @@ def read(
         _directory(given, "from_backup")
     if run.command is Command.BACKUP:
         _prepare_backup(run, given)
+    elif "from_backup" in given and run.command is Command.DEPLOY:
+        _prepare_restore(run, given, limit)
     elif plan is not None and run.command is Command.DEPLOY:
         saved_plan = load_saved_plan(Path(str(plan)), run.environment.path, run.environment.spec)
         run.options = replace(run.options, saved_plan=saved_plan)
-    elif "from_backup" in given and run.command is Command.DEPLOY:
-        _prepare_restore(run, given, limit)
     elif run.command is Command.REMOVE:
         run.with_data = _confirmed(run, given.get("confirm_data"))
     elif run.command is Command.PRUNE:
@@ -129,8 +129,11 @@ def _prepare_restore(run: Run, given: Mapping[str, object], limit: Sequence[Host
 
     if limit is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
-    run.rebuild = prepare(run.environment, _directory(given, "from_backup"), read_path(given, "server"), run.options)
-    run.use(run.rebuild.closed)
+    if "plan" in given:
+        raise PlanError("option-refused", "a saved plan does not cover a restore", hint="leave out plan")
+    if run.options.lost_from is None:
+        run.rebuild = prepare(run.environment, _directory(given, "from_backup"), run.options)
+        run.use(run.rebuild.closed)
 
 
 def _refuse_order(words: Sequence[str]) -> None:

@@ -20,7 +20,7 @@ UNANSWERED = "command-unanswered"
 
 
 def ask(transport: Transport, seat: Seat, *commands: Command, database: int = 0) -> Sequence[Reply]:
-    """Send commands to one server, and return its replies. Only commands that read may name a `database`.
+    """Send commands to one server, and return its replies. If `database` does not exist, they run in database 0.
 
     Raises:
         ObservationError: ``command-unanswered``, with the server's words.

@@ -6,6 +6,7 @@ has restarted may have lost keys that it had confirmed.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -17,10 +18,11 @@ from shardwright.errors import ApplyError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet, slot_of
-from shardwright.model.wire import Command
+from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.ports import Transport
-from shardwright.server.commands import packed_restores
+from shardwright.server.commands import as_owner_of, packed_restores, restore_key
 from shardwright.server.replies import printable
+from shardwright.storage.control.ask_servers import ask
 from shardwright.storage.control.snapshot_keys import NEVER, Row, read_keys
 
 AHEAD = 16 << 20
@@ -31,29 +33,78 @@ SAMPLES, LARGEST_SAMPLE = 25, 64 << 10
 
 
 @dataclass
-class KeyWriter:
+class KeyWriter(ABC):
     """Writes keys to one primary.
 
     Attributes:
         shard: the primary's shard.
-        stream: leads to the primary.
-        replace: whether keys that exist are replaced. Otherwise, they stay as they are.
+        transport: leads to the primary.
         lasting: how many keys without a time to live were sent.
         samples: database and name of some keys of the last snapshot, which the primary has accepted.
     """
 
     shard: ShardState
-    stream: CommandStream
-    replace: bool
+    transport: Transport
     lasting: int = 0
     samples: list[tuple[int, bytes]] = field(default_factory=list)
     _sampled: Counter[int] = field(default_factory=Counter)
+
+    @abstractmethod
+    def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
+        """Send commands about keys of the shard, and return the replies. For errors, see `ask_servers.ask`."""
+
+    @abstractmethod
+    def write(self, database: int, rows: Sequence[Row]) -> int:
+        """Send keys, and return the number of bytes. For errors, see `restore_keys`."""
+
+    def finish(self) -> None:
+        """Wait until the shard has all keys of a snapshot. For errors, see `restore_keys`."""
+        self._sampled.clear()
+
+    def _sample(self, database: int, key: bytes, value: bytes) -> None:
+        if self._sampled[value[0]] < SAMPLES and len(value) < LARGEST_SAMPLE:
+            self._sampled[value[0]] += 1
+            self.samples.append((database, key))
+
+
+class HiddenKeyWriter(KeyWriter):
+    """Writes keys of slots that have no owner yet, so that no client can see them."""
+
+    def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
+        """See `KeyWriter.ask`."""
+        seat = self.shard.primary
+        *_, done = ask(self.transport, seat, *as_owner_of(self.shard.slots, commands), database=database)
+        assert isinstance(done, list)
+        for reply in done:
+            if isinstance(reply, ReplyError):
+                raise failed(f"{seat} rejects keys of the lost slots: {printable(reply.message)}")
+        assert isinstance(done[1], list)
+        return done[1]
+
+    def write(self, database: int, rows: Sequence[Row]) -> int:
+        """See `KeyWriter.write`."""
+        self.ask([restore_key(*row) for row in rows], database)
+        for key, _, value in rows:
+            self._sample(database, key, value)
+        return sum(len(key) + len(value) for key, _, value in rows)
+
+
+@dataclass(kw_only=True)
+class StreamKeyWriter(KeyWriter):
+    """Writes keys to the owner of their slots through `stream`. Keys that exist stay, unless `replace` is set."""
+
+    stream: CommandStream
+    replace: bool
     _sent: Sequence[Row] = ()
     _database: int = 0
     _ahead: int = 0
 
+    def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
+        """See `KeyWriter.ask`."""
+        return ask(self.transport, self.shard.primary, *commands, database=database)
+
     def write(self, database: int, rows: Sequence[Row]) -> int:
-        """Send keys, and return the number of bytes. For errors, see `restore_keys`."""
+        """See `KeyWriter.write`."""
         self._confirm()
         if self._ahead > AHEAD:
             self._await_replicas()
@@ -64,8 +115,7 @@ class KeyWriter:
         commands = packed_restores(rows, replace=self.replace)
         with self._connected():
             self.stream.send(commands)
-        lasting, size = [expires for _, expires, _ in rows].count(NEVER), sum(map(len, commands))
-        self.lasting += lasting
+        size = sum(map(len, commands))
         self._sent, self._ahead = rows, self._ahead + size
         return size
 
@@ -75,7 +125,7 @@ class KeyWriter:
         if self._ahead:
             self._await_replicas()
         self.stream.close()  # a server may drop idle clients while the next snapshot loads
-        self._sampled.clear()
+        super().finish()
         self._database = 0
 
     def _confirm(self) -> None:
@@ -83,9 +133,7 @@ class KeyWriter:
             replies = self.stream.replies()
         for (key, _, value), reply in zip(self._sent, replies, strict=False):
             if reply == b"+OK":
-                if self._sampled[value[0]] < SAMPLES and len(value) < LARGEST_SAMPLE:
-                    self._sampled[value[0]] += 1
-                    self.samples.append((self._database, key))
+                self._sample(self._database, key, value)
             elif not reply.startswith(b"-BUSYKEY"):
                 said = printable(reply[1:].decode("utf-8", "replace"))
                 raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
@@ -138,7 +186,10 @@ def restore_keys(
         for row in rows:
             batches[owner.get(slot_of(row[0]), -1)].append(row)
         keys += len(rows)
-        lasting += [expires for _, expires, _ in rows].count(NEVER)
+        counts = [[expires for _, expires, _ in batch].count(NEVER) for batch in batches]
+        lasting += sum(counts)
+        for writer, number in zip(writers, counts, strict=False):
+            writer.lasting += number
         sent(keys, sum(writer.write(database, batch) for writer, batch in zip(writers, batches, strict=False) if batch))
     for writer in writers:
         writer.finish()

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from shardwright.errors import ApplyError
-from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply
 from shardwright.ports import Transport
@@ -28,7 +27,7 @@ SOON_MS = 600_000
 """Keys that expire within this time are not compared, because clocks differ."""
 
 
-def differing_samples(writer: KeyWriter, reader: Transport, transport: Transport) -> Iterator[str]:
+def differing_samples(writer: KeyWriter, reader: Transport) -> Iterator[str]:
     """Compare the values and times to live of a writer's samples with the snapshot. Yield a text for each difference."""
     primary = writer.shard.primary
     for database in {number for number, _ in writer.samples}:
@@ -40,16 +39,18 @@ def differing_samples(writer: KeyWriter, reader: Transport, transport: Transport
             if text_of(kind) in _READS and isinstance(ttl, int) and (ttl == -1 or ttl > SOON_MS)
         }
         for _ in range(2):  # a field of a hash may expire between two reads
-            wanted, found = _values(reader, SEAT, left, database), _values(transport, primary, left, database)
+            asked = _reads(left)
+            wanted = _values(left, ask(reader, SEAT, *asked, database=database))
+            found = _values(left, writer.ask(asked, database))
             left = {key: kind for key, kind in left.items() if wanted[key] != found[key]}
         yield from (f"the {kind} {key[:100]!r} on {primary} differs from the backup" for key, kind in left.items())
 
 
-def _values(transport: Transport, seat: Seat, kinds: Mapping[bytes, str], database: int) -> dict[bytes, object]:
-    asked = [
-        c for key, kind in kinds.items() for c in ((_READS[kind][0], key, *_READS[kind][1:]), ("PEXPIRETIME", key))
-    ]
-    told = ask(transport, seat, *asked, database=database)
+def _reads(kinds: Mapping[bytes, str]) -> list[Command]:
+    return [c for key, kind in kinds.items() for c in ((_READS[kind][0], key, *_READS[kind][1:]), ("PEXPIRETIME", key))]
+
+
+def _values(kinds: Mapping[bytes, str], told: Sequence[Reply]) -> dict[bytes, object]:
     return {
         key: (_comparable(kind, value), min(expires, 2**53) if isinstance(expires, int) else expires)  # Lua rounds
         for (key, kind), value, expires in zip(kinds.items(), told[::2], told[1::2], strict=True)
@@ -70,18 +71,18 @@ def _comparable(kind: str, value: Reply) -> object:
 
 
 def missing_data(
-    writers: Sequence[KeyWriter], functions: Mapping[str, bytes], expiring: int, transport: Transport, *, exact: bool
+    writers: Sequence[KeyWriter], functions: Mapping[str, bytes], expiring: int, *, exact: bool, marked: bool
 ) -> Iterator[str]:
-    """Yield a text for each primary that lacks keys or functions. The restore marker must still exist.
+    """Yield a text for each primary that lacks keys or functions. `marked`: the restore marker exists.
 
     With `exact`, a primary may have only the keys that it was sent. So it has none in slots that it does not own.
     `expiring` is the number of keys with a time to live in the backup.
     """
     found = 0
     for writer in writers:
-        seat = writer.shard.primary
+        seat, transport = writer.shard.primary, writer.transport
         load = read_loads(transport, [seat])[seat]
-        lasting = load.keys - load.expiring - (slot_of(RESTORING.encode()) in writer.shard.slots)
+        lasting = load.keys - load.expiring - (marked and slot_of(RESTORING.encode()) in writer.shard.slots)
         if lasting < writer.lasting or (exact and lasting > writer.lasting):
             yield f"{seat} has {lasting:,} keys without a time to live, wanted {writer.lasting:,}"
         found += load.expiring

@@ -20,6 +20,7 @@ from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.refused_steps import TRIES
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
+from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.fingerprint import basis
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -169,10 +170,10 @@ def await_views(topology: Topology, context: RunContext) -> ClusterState:
         limit = LOADING_LIMIT if reasons == {"loading"} else ABSENT_LIMIT if _absent(state, context) else START_LIMIT
         first = next(iter(state.silences.values()), None)
         detail = f"{first.seat}: {first.detail}" if first else still_settling(state)
-        if not detail and state.disputes and waited < DISPUTE_LIMIT:
+        if not detail and state.disputes and waited < DISPUTE_LIMIT and not rivals_phase(state):
             detail = f"{state.disputes[0].slots} are claimed by more than one node"
         if not detail or not reasons <= _STARTING or waited > limit:
             return state
-        total = len(topology.nodes)
+        total = len({*topology.nodes, *state.nodes})
         context.progress(ProgressEvent(Moment.WAITING, "answers", detail, len(state.nodes), total))
         context.clock.sleep(min(0.1 + waited / 10, 2.0))

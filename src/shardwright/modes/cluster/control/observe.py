@@ -35,6 +35,7 @@ ALWAYS = (
     "min-replicas-max-lag",
     "cluster-preferred-endpoint-type",
     "cluster-blacklist-ttl",
+    "cluster-require-full-coverage",
     "dir",
 )
 """Settings that are read even if `cluster.yml` does not name them.

@@ -119,7 +119,7 @@ class PhaseWait:
             self._progress(ProgressEvent(Moment.WAITING, phase.name, said))
 
     def _tell(self, phase: Phase, unmet: Unmet) -> None:
-        total = len(self._seats)
+        total = len({*self._seats, *unmet})
         first = next(iter(unmet.items()), None)
         detail = f"{first[0]}: {first[1]}" if first else ""
         self._progress(ProgressEvent(Moment.WAITING, phase.name, detail, total - len(unmet), total))
@@ -289,6 +289,11 @@ def _configured(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet
     return unmet
 
 
+def _writable(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
+    down = (step.node for step in phase.steps if not state.nodes[step.node].view.cluster_ok)
+    return _configured(phase, topology, state) or dict.fromkeys(down, "reports that the cluster is not ok")
+
+
 def _resync_forced(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
     steps = [
         step
@@ -368,6 +373,7 @@ _CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
     Until.RESYNC_FORCED: _resync_forced,
     Until.REPLICATING: _replicating,
     Until.CONFIGURED: _configured,
+    Until.WRITABLE: _writable,
     Until.TESTED: _configured,
     Until.LOADED: _loaded,
     Until.CLOSED: _closed,

@@ -20,6 +20,8 @@ at what an earlier run intended.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.modes.cluster.plan.allow_replica_migration import allow_replica_migration_phase
 from shardwright.modes.cluster.plan.announced_addresses import announce_phase, rivals_phase
@@ -60,10 +62,11 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
         ObservationError: a node of the topology gave no view (``nodes-silent``).
         PlanError: no safe plan exists. The code says why, the message names the nodes, and the hint says what to do.
     """
-    if not state.silences and (rivals := rivals_phase(state)):
-        return Plan((rivals,), (), fingerprint(topology, state))
-    refuse_unsafe_state(topology, state)
+    rivals = rivals_phase(state)
+    refuse_unsafe_state(topology, replace(state, disputes=()) if rivals else state)
     print_of = fingerprint(topology, state)
+    if rivals:
+        return Plan((rivals,), (), print_of)
     giving_up, lost, remaining = give_up_lost_shards_phase(state)
     resets, hazards = reset_phase(topology, remaining)
     if resets is not None:

@@ -1,0 +1,128 @@
+"""Shards lose all their servers, and come back from a backup. No client sees them without their keys."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+from tests.engine.test_backup import PASSWORD, Site, backed_up, fill_in
+from tests.kit.clusters import client, eventually, lab
+from tests.kit.releases import each_release
+from tests.kit.stale_readers import stale_readers
+
+from shardwright.app.deploy import deploy
+from shardwright.app.environment import load
+from shardwright.app.platforms import open_platform
+from shardwright.app.session import Options, Session
+from shardwright.errors import ShardwrightError
+from shardwright.model.run import Command
+from shardwright.storage.control.restore_keys import HiddenKeyWriter
+
+pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("short_ban")]
+KEYS = {f"k{n}": f"v{n}" for n in range(100)}
+
+
+@pytest.fixture(autouse=True)
+def password(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHARDWRIGHT_PASSWORD", PASSWORD)
+
+
+def saved(site: Site) -> Site:
+    fill_in(site, len(KEYS), largest=100_000)
+    backed_up(site, site.directory / "sets", "--server", str(site.made.servers[0].binary))
+    return site
+
+
+def lose(site: Site, *slots: int) -> list[int]:
+    """Replace all servers of these slots by empty ones. Returns their ports."""
+    with site.clients() as clients:
+        ports = [node.port for slot in slots for node in clients.nodes_manager.slots_cache[slot]]
+    lost = [server for server in site.made.servers if server.port in ports]
+    for server in lost:
+        server.kill()
+    for server in lost:
+        shutil.rmtree(server.directory)
+        server.start()
+    return ports
+
+
+def restore(site: Site, *allow: str, backups: bool = True) -> set[str]:
+    """Deploy with the backups. Returns the codes of the findings."""
+    here, server = site.directory, site.made.servers[0].binary
+    options = Options(
+        ("loses-shard", *allow), reports=here, lost_from=here / "sets" if backups else None, server=server
+    )
+    with open_platform(load(here / "cluster.yml"), lock=True, restart=False, say=print) as (there, platform):
+        report = deploy(Session(there, platform, Command.DEPLOY, options)).report
+    assert report.healthy, report
+    return {finding.code for finding in report.findings}
+
+
+def assert_comes_back(site: Site, *slots: int) -> None:
+    site.clients().set("{b}newer", 1)  # in slot 3300, which stays
+    keys = site.clients().dbsize(target_nodes="primaries")
+    with stale_readers(lose(site, *slots), PASSWORD, KEYS) as seen:
+        assert "restored" in restore(site)
+        eventually(lambda: seen["right"] > 0, "clients read the restored keys")
+    assert (seen["wrong"], seen["refused"] > 0) == (0, True)
+    with site.clients() as clients:
+        assert clients.mget_nonatomic([*KEYS]) == [value.encode() for value in KEYS.values()]
+        assert clients.dbsize(target_nodes="primaries") == keys
+        assert all(0 < clients.ttl(key) <= 3_600 for key in [*KEYS][::10])
+    for primary in site.primaries():
+        assert primary.fcall("greet", 0) == "hello"
+        assert {*primary.config_get("save", "cluster-require-full-coverage").values()} == {"3600 1", "yes"}
+
+
+def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
+    with lab(tmp_path, 6, password=PASSWORD) as made:
+        site = saved(Site(made, tmp_path, "lost"))
+        assert_comes_back(site, 8_000)
+        site.clients().delete(*KEYS)
+        assert "not-restored" in restore(site)
+        assert site.clients().exists(*KEYS) == 0
+
+
+@pytest.mark.long
+@each_release
+def test_two_lost_shards_come_back_together(tmp_path: Path, binary: Path) -> None:
+    with lab(tmp_path, 5, replicas=0, password=PASSWORD, binary=binary) as made:
+        assert_comes_back(saved(Site(made, tmp_path, "lost", replicas=0)), 8_000, 16_000)
+
+
+@pytest.mark.long
+def test_a_deploy_does_not_serve_what_a_failed_restore_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
+        site = saved(Site(made, tmp_path, "lost", replicas=0))
+        (port,) = lose(site, 8_000)
+        write = HiddenKeyWriter.write
+        monkeypatch.setattr(HiddenKeyWriter, "write", lambda writer, database, rows: write(writer, database, rows[:5]))
+        with pytest.raises(ShardwrightError, match="the restore is not complete"):
+            restore(site)
+        with pytest.raises(ShardwrightError, match="resets-nonempty-node"):
+            restore(site, backups=False)
+        restore(site, "resets-nonempty-node", backups=False)
+        assert client(port, PASSWORD).dbsize() == 0
+        assert {*client(port, PASSWORD).config_get("save", "cluster-require-full-coverage").values()} == {
+            "3600 1",
+            "yes",
+        }
+
+
+@pytest.mark.long
+def test_other_keys_and_a_cluster_without_survivors_are_refused(tmp_path: Path) -> None:
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
+        site = saved(Site(made, tmp_path, "lost", replicas=0))
+        new = client(lose(site, 8_000)[0], PASSWORD)
+        new.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16_383)
+        eventually(lambda: new.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves alone")
+        new.set("{c}foreign", 1)  # in slot 7365, which is lost
+        new.execute_command("CLUSTER DELSLOTSRANGE", 0, 16_383)
+        with pytest.raises(ShardwrightError, match="resets-nonempty-node"):
+            restore(site)
+        assert new.dbsize() == 1
+        restore(site, "resets-nonempty-node")
+        lose(site, 0, 8_000, 16_000)
+        with pytest.raises(ShardwrightError, match="no cluster to repair"):
+            restore(site)
