@@ -35,8 +35,7 @@ class SavedPlan:
     @property
     def restarts(self) -> frozenset[str]:
         """The names of the nodes that the plan restarts."""
-        begun = (step.removeprefix("restart ") for step in self.steps if step.startswith("restart "))
-        return frozenset(node.partition(": ")[0] for node in begun)
+        return frozenset(step.split()[1].removesuffix(":") for step in self.steps if step.startswith("restart "))
 
 
 def digest(value: object) -> str:
