@@ -117,6 +117,13 @@ def test_a_stale_mount_stops_a_deploy_and_is_mounted_again(exported: Blueprint, 
     assert [change.text.split()[0] for change in remount_changes(exported, stale)] == ["kill", "unmount", "mount"]
 
 
+def test_a_stale_mount_for_backups_is_mounted_again_without_a_kill(blueprint: Blueprint, running: HostState) -> None:
+    host = replace(blueprint, mounts=(Mount("nfs1:/backups", "/backups", "nfs4", "hard"),))
+    stale = replace(running, stale=("/backups",))
+    assert not [*stale_errors("h1", host, stale)]
+    assert [change.text.split()[0] for change in remount_changes(host, stale)] == ["unmount", "mount"]
+
+
 def test_data_is_given_up_only_if_its_mounted_export_lacks_it(exported: Blueprint, bare: HostState) -> None:
     unmounted = replace(bare, adopted=(6379,))
     empty = replace(unmounted, mounted=(("/var/lib/shardwright", replace(NFS, source="nfs1:/new/h1")),))

@@ -24,13 +24,15 @@ from shardwright.platforms.hosts.state import HostState
 def _stale(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Mount, tuple[Instance, ...]]]:
     for mount in blueprint.mounts:
         there = instances_on(mount, blueprint)
-        if any(instance.name in state.stale for instance in there):
+        if any(name in state.stale for name in [instance.name for instance in there] or [mount.target]):
             yield mount, there
 
 
 def stale_errors(who: str, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
-    """An error for each mount with stale file handles."""
+    """An error for each mount with stale file handles, unless it is only for backups."""
     for mount, there in _stale(blueprint, state):
+        if not there:
+            continue
         names = ", ".join(instance.name for instance in there if instance.name in state.stale)
         text = f"{who}: {names} can't use {mount.source} on {mount.target}: Stale file handle"
         hint = f"let replicas take over, and mount it again: shardwright storage remount {ENVIRONMENT}"

@@ -163,7 +163,7 @@ class HostState:
         moved: by client port, where the mark of a data directory says that it is, and where it is now: directories
             of NFS servers as ``SERVER:/PATH``, or a local disk in words.
         clients: by instance, the client ports without and with TLS in its configuration on the host; 0 if it has none.
-        stale: instances whose data directory or working directory has a stale NFS file handle.
+        stale: mount points with a stale NFS file handle, and instances whose data or working directory has one.
         restoring: instances that keep clients out, because a backup is being restored into them.
         trust: the CAs that the servers trust, and the host's certificate, as PEM; empty without TLS.
         adopted: ports of all servers of this cluster that a deploy has set up on the host, as the guard has noted them.

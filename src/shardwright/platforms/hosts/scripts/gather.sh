@@ -371,6 +371,7 @@ part_kernel() {
 one_mount() {
   awk -v t="$1" '$2 == t { print "mounted\t" $2 "\t" $1 "\t" $3 "\t" $4 }' /proc/self/mounts | tail -n 1
   awk -v t="$1" '$1 !~ /^#/ && $2 == t { print "fstab\t" $2 "\t" $1 "\t" $3 "\t" $4 }' /etc/fstab 2>/dev/null | tail -n 1
+  case $(LC_ALL=C timeout -s KILL 2 stat -f -c %T "$1" 2>&1) in *'Stale '*'file handle'*) say stale "$1" ;; esac
 }
 
 one_handle() { # of an instance. `stat -f` always asks the file server, where `stat` may answer from a cache.
