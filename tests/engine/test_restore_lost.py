@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
+import redis
 from tests.engine.test_backup import PASSWORD, Site, backed_up, fill_in
-from tests.kit.clusters import client, eventually, lab
+from tests.kit.clusters import client, eventually, lab, nodes_of
 from tests.kit.releases import each_release
 from tests.kit.stale_readers import stale_readers
 
@@ -78,6 +80,8 @@ def assert_comes_back(site: Site, *slots: int) -> None:
 def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
     with lab(tmp_path, 6, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost"))
+        for server in made.servers:
+            server.settings = {**server.settings, "min-replicas-to-write": "1"}  # from its next start
         assert_comes_back(site, 8_000)
         site.clients().delete(*KEYS)
         assert "not-restored" in restore(site)
@@ -100,7 +104,13 @@ def test_a_deploy_does_not_serve_what_a_failed_restore_left(tmp_path: Path, monk
         monkeypatch.setattr(HiddenKeyWriter, "write", lambda writer, database, rows: write(writer, database, rows[:5]))
         with pytest.raises(ShardwrightError, match="the restore is not complete"):
             restore(site)
-        with pytest.raises(ShardwrightError, match="resets-nonempty-node"):
+        (gone,) = (name for name, node in nodes_of(made[0]).items() if "noaddr" in node["flags"])
+        for other in {*made.ports} - {port}:
+            with suppress(redis.ResponseError):  # it has heard it from a peer
+                client(other, PASSWORD).execute_command("CLUSTER FORGET", gone)
+        with pytest.raises(ShardwrightError, match="the restore is not complete"):
+            restore(site)
+        with pytest.raises(ShardwrightError, match="keys of an unfinished restore"):
             restore(site, backups=False)
         restore(site, "resets-nonempty-node", backups=False)
         assert client(port, PASSWORD).dbsize() == 0
@@ -115,6 +125,11 @@ def test_other_keys_and_a_cluster_without_survivors_are_refused(tmp_path: Path) 
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost", replicas=0))
         new = client(lose(site, 8_000)[0], PASSWORD)
+        (file,) = tmp_path.glob("sets/*/shard-2.rdb")
+        file.write_bytes(file.read_bytes()[::-1])
+        with pytest.raises(ShardwrightError, match="lacks the lost slots"):
+            restore(site, "skips-damaged-shards")
+        file.write_bytes(file.read_bytes()[::-1])
         new.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16_383)
         eventually(lambda: new.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves alone")
         new.set("{c}foreign", 1)  # in slot 7365, which is lost

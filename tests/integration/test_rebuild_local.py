@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -207,7 +208,8 @@ def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, vi
         kills = ""
         with stale_readers(lose_a_shard(local), CANARY, KEYS) as seen:
             for turn in range(60):
-                done = killed_pyinfra(local, str(turn // 2 + 1), ("before", "after")[turn % 2], victim, words)
+                gone = len(re.findall("killed after.*FUNCTION", kills)) if victim == "tool" else 0  # not repeated
+                done = killed_pyinfra(local, str(turn // 2 + 1 - gone), ("before", "after")[turn % 2], victim, words)
                 kills += done.stdout
                 if " effect " not in done.stdout:
                     break

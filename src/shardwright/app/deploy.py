@@ -32,6 +32,7 @@ def deploy(session: Session) -> Done:
             from shardwright.app.restore_lost import restore_lost  # most deploys don't need its imports
 
             told = (*told, *restore_lost(session, context, backups))
+            context = replace(context, allowed={*context.allowed} - {"loses-shard"})  # else it would be served empty
         return session.mode.deploy(context, extra_findings=told, saved_plan=session.options.saved_plan)
 
     return carry_out(session, work, first=lambda: _prepare_rewritten_servers(session))

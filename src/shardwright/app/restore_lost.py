@@ -5,7 +5,9 @@ The other shards keep their data. `modes.cluster.control.refill` keeps clients f
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import reduce
+from operator import sub
 from pathlib import Path
 
 from shardwright.app import restore
@@ -42,6 +44,10 @@ def restore_lost(session: Session, context: RunContext, place: Path) -> tuple[Fi
     if not made.shards:
         hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from DIRECTORY --shard NAME"
         return (Finding("not-restored", Severity.WARNING, spec.name, "no shard is lost, so no key was written", hint),)
+    for shard in made.shards:
+        if lacking := reduce(sub, (one.slots for one in source.backup.shards), shard.slots):
+            hint = f"use another backup: shardwright backup list {source.folder.parent}"
+            raise PlanError("backup-damaged", f"{source.folder} lacks the lost slots {lacking}", hint=hint)
     if refusal := missing_consent(made.hazards, context.allowed, "the restore"):
         raise refusal
     restore.require_memory(session, source.backup.shards, made.shards, transport)
@@ -51,24 +57,27 @@ def restore_lost(session: Session, context: RunContext, place: Path) -> tuple[Fi
         if restore.primaries(made.shards, transport) != before:
             raise failed(f"{' or '.join(before)} has restarted, or evicted keys during the restore")
 
-    refill(made, context, lambda: _write(session, context, source, made.shards), check)
+    refill(made, context, lambda: _write(session, context, source, made.shards, check), check)
     text = f"the slots {{}} are restored from {source.backup.name}; writes after {source.backup.made} are missing"
     done = (Finding("restored", Severity.INFO, shard.name, text.format(shard.slots)) for shard in made.shards)
     return *done, *restore.omissions(source, spec)
 
 
-def _write(session: Session, context: RunContext, source: SetReader, shards: Sequence[ShardState]) -> None:
+def _write(
+    session: Session, context: RunContext, source: SetReader, shards: Sequence[ShardState], check: Callable[[], None]
+) -> None:
     """Replace the keys of the new primaries, and prove the result."""
     transport, backup = context.transport, source.backup
     steps = tuple(RestoreSlots(shard.primary, shard.slots) for shard in shards)
     context.record.extend([Phase("restore", steps, Until.LOADED, 0.0)])
     for shard in shards:
         ask(transport, shard.primary, FLUSH_ALL)
-    writers = [HiddenKeyWriter(shard, transport) for shard in shards]
+    writers = [HiddenKeyWriter(shard, transport, check=check) for shard in shards]
     with local_engine(session.options.server) as program:
         for snapshot in (one for one in backup.shards if any(one.slots & shard.slots for shard in shards)):
             with restore.loaded(source, snapshot, program, writers, context) as reader:
                 restore.write_keys(snapshot, reader, writers, context)
                 require_none(fault for writer in writers for fault in differing_samples(writer, reader))
     require_none(missing_data(writers, {}, backup.expiring, exact=True, marked=False))
+    check()
     restore.save(restore.snapshots_needed(session, shards), backup, context)

@@ -67,8 +67,11 @@ class KeyWriter(ABC):
             self.samples.append((database, key))
 
 
+@dataclass(kw_only=True)
 class HiddenKeyWriter(KeyWriter):
-    """Writes keys of slots that have no owner yet, so that no client can see them."""
+    """Writes keys of slots that have no owner yet, so that no client can see them. Calls `check` before each batch."""
+
+    check: Callable[[], object]
 
     def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
         """See `KeyWriter.ask`."""
@@ -83,6 +86,7 @@ class HiddenKeyWriter(KeyWriter):
 
     def write(self, database: int, rows: Sequence[Row]) -> int:
         """See `KeyWriter.write`."""
+        self.check()
         self.ask([restore_key(*row) for row in rows], database)
         for key, _, value in rows:
             self._sample(database, key, value)

@@ -1,7 +1,7 @@
 """Reads all keys of a throw-away server.
 
 A script in that server joins many keys into one string, because parsing a reply for each key would take most
-of the time of a restore. No script runs in your servers.
+of the time of a restore.
 """
 
 from __future__ import annotations

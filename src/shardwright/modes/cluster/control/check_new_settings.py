@@ -11,6 +11,7 @@ from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.control.read_restart_needs import restart_needs
+from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.setting_hazards import setting_hazards
@@ -38,5 +39,6 @@ def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context
     if with_defaults.settings != topology.settings:
         state = read_state(with_defaults, transport)
     ports = context.tls.hazards(running) if context.tls is not None else ()
-    hazards = (*ports, *setting_hazards(with_defaults, state.views, state.data_of))
+    serving = {seat: view for seat, view in state.views.items() if not is_restoring(view)}
+    hazards = (*ports, *setting_hazards(with_defaults, serving, state.data_of))
     require_consent(Plan((), hazards, ""), context.allowed)

@@ -17,6 +17,7 @@ from shardwright.model.plan import AddSlots, Configure, Hazard, Meet, Phase, Rep
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.drained_nodes import awaiting_drain
 from shardwright.modes.cluster.observation import Role
+from shardwright.modes.cluster.plan.lost_shards import abandoned_restores
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
@@ -39,7 +40,7 @@ def prepare_phase(topology: Topology, state: ClusterState, assignment: Assignmen
 
     If no node has keys, also change some settings temporarily. The nodes do not meet yet.
     """
-    steps: list[Step] = [*_epochs(topology, state), *_full_coverage(topology, state, assignment), *_slots(assignment)]
+    steps: list[Step] = [*_epochs(topology, state), *abandoned_restores(state), *_slots(assignment)]
     meetings = (*_within_shards(topology, state, assignment), *_between_shards(topology, state, assignment))
     if (steps or meetings) and not any(node.view.keys for node in state.nodes.values()):
         steps += _temporary(topology, state)
@@ -154,15 +155,6 @@ def _epochs(topology: Topology, state: ClusterState) -> Iterator[SetEpoch]:
         seen = state.nodes[node]
         if not seen.view.peers and not seen.view.myself.epoch and epoch not in taken:
             yield SetEpoch(node, epoch)
-
-
-def _full_coverage(topology: Topology, state: ClusterState, assignment: Assignment) -> Iterator[Configure]:
-    """Undo what an abandoned restore of a lost shard has set on its new primary."""
-    name = "cluster-require-full-coverage"
-    usual = {node.view.settings.get(name) for node in state.nodes.values() if node.slots}
-    if usual == {"yes"} and name not in dict(topology.settings):
-        changed = (seat for seat in sorted(assignment.slots) if state.nodes[seat].view.settings.get(name) == "no")
-        yield from (Configure(seat, name, "yes") for seat in changed)
 
 
 def _slots(assignment: Assignment) -> Iterator[AddSlots]:

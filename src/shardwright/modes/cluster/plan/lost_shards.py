@@ -8,12 +8,41 @@ owners, and it deletes its keys. A shard is never given up while any node of `cl
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
-from shardwright.model.plan import Forget, Hazard, Phase, Until
+from shardwright.model.plan import Configure, Forget, Hazard, Phase, Until
 from shardwright.model.slots import SLOT_COUNT
+from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.refusals import lost_owners
 from shardwright.modes.cluster.state import ClusterState
+
+MARKER = "busy-reply-threshold"
+WHILE_RESTORING = {
+    "cluster-require-full-coverage": "no",
+    "min-replicas-to-write": "0",
+    "appendonly": "no",
+    "save": "",
+    MARKER: "86400001",
+}
+"""The settings of a new primary while it gets the keys of a lost shard from a backup.
+
+The last one keeps it from talking to peers during a script. Its odd value also marks the keys as incomplete: both are
+only in memory, so they end together.
+"""
+
+
+def is_restoring(view: NodeView) -> bool:
+    """Whether the restore of a lost shard has begun on this server, and has not ended."""
+    return view.settings.get(MARKER) == WHILE_RESTORING[MARKER]
+
+
+def abandoned_restores(state: ClusterState) -> Iterator[Configure]:
+    """Give each server with an unfinished restore the settings of the slot owners again."""
+    usual = next((node.view.settings for node in state.nodes.values() if node.slots), dict[str, str]())
+    for seat, node in state.nodes.items():
+        if is_restoring(node.view) and not node.slots:
+            yield from (Configure(seat, name, usual[name]) for name in WHILE_RESTORING if name in usual)
 
 
 def give_up_lost_shards_phase(state: ClusterState) -> tuple[Phase | None, tuple[Hazard, ...], ClusterState]:

@@ -27,6 +27,7 @@ from shardwright.modes.cluster.drained_nodes import leader_in
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import NodeView, Observation, Role
 from shardwright.modes.cluster.plan.form import last_copy
+from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.plan.refusals import leftover_ids
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
@@ -88,6 +89,9 @@ def _fresh(view: NodeView) -> NodeView:
 
 def _hazard(node: NodeState, state: ClusterState) -> Hazard | None:
     view = node.view
+    if view.keys and is_restoring(view) and not node.slots:
+        text = f"{node.seat} holds {view.keys:,} keys of an unfinished restore: run that again, or they are deleted"
+        return Hazard("resets-nonempty-node", str(node.seat), text)
     alone = not node.knows
     idle = node.role is Role.PRIMARY and not node.slots and not alone and sum(view.stray.values()) < view.keys
     if view.keys and (alone or idle):
