@@ -6,6 +6,7 @@ daemons that the command leaves running.
 
 from __future__ import annotations
 
+import compileall
 import json
 import os
 import platform
@@ -21,6 +22,9 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
 RESULTS = Path(__file__).resolve().parent / "results"
+
+# pip has compiled the other tools. With PYTHONDONTWRITEBYTECODE, each measured command would compile ours again.
+compileall.compile_dir(ROOT / "src", quiet=2)
 
 
 class BenchmarkError(RuntimeError):
