@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache, cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from shardwright.errors import Problem
 from shardwright.model.certificates import Certificates
@@ -22,13 +23,15 @@ from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.cluster.placement import place
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.mode import Mode
-from shardwright.platforms.hosts.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.seats import HostAddresses, seats_of
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.ports import Addresses
 from shardwright.spec import load as spec_file
 from shardwright.spec import model as spec_model
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
+
+if TYPE_CHECKING:
+    from shardwright.platforms.hosts.host_blueprints import HostBlueprints
 
 SEATS: Mapping[spec_model.Platform, Callable[[ClusterSpec], tuple[Seat, ...]]] = {
     spec_model.Platform.HOSTS: seats_of,
@@ -105,6 +108,8 @@ class Environment:
     @cached_property
     def blueprints(self) -> HostBlueprints:
         """The packages, files and services that each host needs."""
+        from shardwright.platforms.hosts.host_blueprints import HostBlueprints  # pods don't need its imports
+
         return HostBlueprints(self.spec, self.mode.processes, self.certificates)
 
     @cached_property

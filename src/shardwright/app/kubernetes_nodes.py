@@ -10,7 +10,6 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
-from shardwright.app.engine_image import node_image
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.platforms.kubernetes.control.api import Api
@@ -28,6 +27,8 @@ def with_engine_image(environment: Environment) -> tuple[Environment, NodeImage 
     kube = pods_of(spec)
     if kube.image:
         return environment, None
+    from shardwright.app.engine_image import node_image  # slow to import
+
     bundle = Path(spec.engine.bundle) if spec.engine.bundle else None
     image = node_image(bundle)
     named = replace(spec, kubernetes=replace(kube, image=image.name, pull_policy="Never"))

@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 
 from shardwright.app.environment import Environment
-from shardwright.app.hosts_over_ssh import servers_platform
 from shardwright.platforms.platform import Platform
 from shardwright.spec import model as spec_model
 
@@ -41,6 +40,8 @@ def open_platform(
         ObservationError: the platform can't be reached.
     """
     if not on_kubernetes(environment):
+        from shardwright.app.hosts_over_ssh import servers_platform  # pods don't need its imports
+
         with servers_platform(environment, lock=lock, restart=restart, checks_hosts=checks_hosts, say=say) as platform:
             yield environment, platform
         return

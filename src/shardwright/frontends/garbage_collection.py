@@ -5,8 +5,8 @@ from __future__ import annotations
 import atexit
 import gc
 
-NEW_OBJECTS = 100_000
-"""Number of new objects between two searches. The default of Python 3.11 is 700."""
+NEW_OBJECTS = 500_000
+"""Number of new objects between two searches: more than the imports make. The default of Python 3.11 is 700."""
 
 
 def collect_rarely() -> None:

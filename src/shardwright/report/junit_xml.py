@@ -15,7 +15,7 @@ from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import RunRecord, Verdict
 from shardwright.report.text import changes_line, shown_verdict, verdict_line
 
-_NOT_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_NOT_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
 def junit_xml(report: Report | None, run: RunRecord) -> str:

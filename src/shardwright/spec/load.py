@@ -31,13 +31,10 @@ from shardwright.spec.model import (
     Transport,
     UserSpec,
 )
-from shardwright.spec.regular_files import read_regular
 from shardwright.spec.schema import EngineSection, HostSection, PersistenceSection
 from shardwright.spec.security_schema import SecuritySection
+from shardwright.spec.spec_text import spec_text
 from shardwright.spec.yaml_lines import read_yaml
-
-MAX_BYTES = 4 * 1024 * 1024
-"""Maximum file size in bytes; a spec of 2,000 hosts has about 200 kB."""
 
 ReadSecret = Callable[[KubernetesSpec, str], Mapping[str, bytes]]
 """Returns the fields of the Kubernetes Secret with a name; none if it does not exist."""
@@ -76,7 +73,7 @@ def load_with_warnings(
     """
     file = Path(path)
     return loads(
-        _read(file),
+        spec_text(file),
         file=str(path),
         directory=file.absolute().parent,
         env=env,
@@ -118,22 +115,6 @@ def loads(
     if made.problems:
         raise SpecError(made.problems, file=file)
     return _spec(made, secrets, named), tuple(sorted(made.warnings, key=lambda p: (p.line, p.path, p.code)))
-
-
-def _read(file: Path) -> str:
-    """The file's text, without a byte order mark."""
-    code, hint = "spec-unreadable", ""
-    try:
-        return read_regular(file, MAX_BYTES)[0].decode("utf-8-sig")
-    except FileNotFoundError:
-        code, found, hint = "spec-missing", "no such file", "shardwright init NAME  writes a new environment"
-    except UnicodeDecodeError as error:
-        code, found = "spec-not-text", f"not UTF-8 text at byte {error.start}"
-    except OSError as error:
-        found = error.strerror or "not readable"
-    except ValueError:
-        found = "a path with a NUL in it"
-    raise SpecError([Problem(code, "", found, "a YAML file that can be read", hint)], file=str(file))
 
 
 def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...]) -> ClusterSpec:

@@ -12,7 +12,7 @@ import pytest
 
 from shardwright.errors import SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec.load import MAX_BYTES, load, load_with_warnings, loads
+from shardwright.spec.load import load, load_with_warnings, loads
 from shardwright.spec.model import (
     ClusterSpec,
     Domain,
@@ -27,6 +27,7 @@ from shardwright.spec.model import (
     Transport,
 )
 from shardwright.spec.mounts import MountSpec
+from shardwright.spec.spec_text import MAX_BYTES
 
 HERE = Path(__file__).parent
 REPOSITORY = HERE.parents[2]

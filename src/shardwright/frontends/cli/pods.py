@@ -24,12 +24,15 @@ _DRILL = ("confirm_drill", "drill", "drill_target", "reports")
 
 
 def on_pods(environment: str) -> bool:
-    """Whether the environment is on Kubernetes. Prints no warnings; the command that loads it does."""
-    from shardwright.app.environment import load
-    from shardwright.app.platforms import on_kubernetes
+    """Whether the environment is on Kubernetes. If the file says that clearly, checking the rest is left to the command."""
+    from shardwright.spec.spec_text import named_platform
 
+    file = find_file(environment)
     with unchanged():
-        return on_kubernetes(load(find_file(environment)))
+        named = named_platform(file)
+    if named in ("hosts", "kubernetes"):
+        return named == "kubernetes"
+    return read_environment(file).spec.kubernetes is not None
 
 
 def deploy_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Sequence[str]) -> NoReturn:
