@@ -17,6 +17,10 @@ rules:
   - apiGroups: [""]
     resources: [pods/portforward]
     verbs: [get, create]
+  # Optional: to wait until running pods have their changed files. Without it, such a deploy warns.
+  - apiGroups: [""]
+    resources: [pods/exec]
+    verbs: [get, create]
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
@@ -50,7 +54,7 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, create, patch]
-  # To notice that a cluster of the same name has its data in another namespace.
+  # To notice that a cluster of the same name has its data in another namespace. Without it, a first deploy warns.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]

@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.docs.pages import ROOT
 
 PAGE = (ROOT / "tests" / "coverage.md").read_text()
-GROUPS = {"A": 9, "B": 36, "C": 19, "D": 28, "E": 18}
+GROUPS = {"A": 9, "B": 36, "C": 19, "D": 28, "E": 23}
 NAMED = re.compile(r"`(tests/[\w/]+\.py)((?:::\w+)*)`")
 
 

@@ -214,7 +214,8 @@ def test_volumes_grow_while_their_pods_run(pods: Pods) -> None:
     assert pods.written() == before
     pods.lab.kubectl("patch", "storageclass", "local", '--patch={"allowVolumeExpansion": true}')
     code, said = pods.run("deploy")
-    assert code == 0, said
+    # Nothing in the lab enlarges volumes.
+    assert (code, "volume-growing" in said, "has 1Gi, and 2Gi is wanted" in said) == (0, True, True), said
     path = "--output=jsonpath={.items[*].spec.resources.requests.storage}"
     assert set(pods.kubectl("get", "persistentvolumeclaims", path).split()) == {"2Gi"}
     assert pods.uids() == running

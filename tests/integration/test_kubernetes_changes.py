@@ -220,6 +220,8 @@ def test_pyinfra_finishes_what_kubectl_applied_and_ansible_changes_it(environmen
         shutil.copy(ROOT / "inventories/ha/inventory.py", tmp_path)
         run("pyinfra", "-y", "inventory.py", str(ROOT / "deploy/cluster.py"))
         assert (pods.whole(), sizes(pods)) == (True, {(3, 6)})
+        code, said = pods.run("drift")  # kubectl owns the defaults, but has not added them
+        assert code == 0, said
         play = ("ansible-playbook", "shardwright.deploy.kubernetes", "-e", "shardwright_spec=cluster.yml")
         assert "changed=0" in run(*play)
         pods.write(("settings: {", "settings: {slowlog-max-len: 77, "))

@@ -86,6 +86,8 @@ def applied(found: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
         **body,
         "metadata": {**found.get("metadata", {}), "labels": kept, "generation": 1},
     }
+    if annotations := body.get("metadata", {}).get("annotations"):
+        made["metadata"]["annotations"] = annotations
     if body.get("kind") == "Service":
         made["spec"] = {"clusterIP": "10.0.0.1", **body["spec"]}
     return made

@@ -199,7 +199,7 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
         assert ("allow=starts-second-cluster" in refused.value.hint, writes(there)) == (True, [])
         refuse_second_cluster(api, known.spec, ("starts-second-cluster",))
         there.starting = 1  # this user may only list claims in one namespace
-        refuse_second_cluster(api, known.spec, ())
+        assert [one.code for one in refuse_second_cluster(api, known.spec, ())] == ["namespaces-unknown"]
         assert there.asked[-1] == f"GET {claims}"
         there.put(f"{path}/data-cache-shard-1-0", {})
         with pytest.raises(ShardwrightError, match="no default StorageClass"):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from typing import Any
 
 import pytest
@@ -9,7 +10,9 @@ from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
 
 from shardwright.errors import ShardwrightError
+from shardwright.model.progress import no_progress
 from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.refresh_files import refresh_files
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait
 from shardwright.platforms.kubernetes.pods import PodState
 
@@ -142,3 +145,40 @@ def test_a_pod_that_runs_for_a_moment_and_refuses_its_volume_is_reported() -> No
         with pytest.raises(ShardwrightError, match="data of a/b") as refused:
             wait.until_running(["one-0"], checked=True)
     assert "allow=adopts-volume" in refused.value.hint
+
+
+@pytest.mark.parametrize("again", [False, True])
+def test_only_a_new_refusal_ends_the_wait_for_a_pod(again: bool) -> None:
+    refused = {"type": "Warning", "reason": "FailedCreate", "message": FULL, "involvedObject": {"name": "one"}}
+    with api_server() as there:
+        clock = VirtualClock()
+        there.put(f"{SPACE}/events/e", refused)
+        clock.after(10, lambda: there.put(f"{SPACE}/pods/one-0", pod({"running": {}}, {})))
+        wait = PodWait(Api(there.login, "", clock), clock, "cache", lambda *_: None)
+        if again:
+            clock.after(6, lambda: there.put(f"{SPACE}/events/e", refused))
+            with pytest.raises(ShardwrightError, match="exceeded quota"):
+                wait.until_running(["one-0"])
+        else:
+            assert wait.until_running(["one-0"])["one-0"].running
+        assert there.asked.count("PATCH /apis/apps/v1/namespaces/pods/statefulsets/one") == 1
+
+
+def test_a_slow_kubelet_is_waited_for_and_the_next_run_goes_on_waiting() -> None:
+    def refresh() -> dict[str, str]:
+        return refresh_files(Api(there.login, "", clock), clock, "cache", checksum, no_progress)
+
+    def checksum(*_: object) -> bytes:
+        return f"{hashlib.sha256(b'new' if clock.now() > 200 else b'old').hexdigest()}  -".encode()
+
+    running, clock = pod({"running": {}}, {}), VirtualClock()
+    running["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    running["spec"]["volumes"] = [{"name": "config", "configMap": {"name": "cache"}}]
+    running["spec"]["containers"][0]["volumeMounts"] = [{"name": "config", "mountPath": "/etc"}]
+    written = {"managedFields": [{"time": "2026-01-02T00:00:00Z", "fieldsV1": {"f:data": {}}}]}
+    with api_server() as there:
+        there.put(f"{SPACE}/pods/one-0", running)
+        there.put(f"{SPACE}/configmaps/cache", {"metadata": written, "data": {"server.conf": "new"}})
+        with pytest.raises(ShardwrightError, match="files of one-0 within 150 s"):
+            refresh()
+        assert (refresh(), clock.now() > 200, refresh()) == ({"one-0": ""}, True, {})

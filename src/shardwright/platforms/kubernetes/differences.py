@@ -48,6 +48,8 @@ def _walk(path: str, found: Any, wanted: Any) -> Iterator[tuple[str, Any, Any]]:
     elif isinstance(found, list) and isinstance(wanted, list) and len(found) == len(wanted):
         for n, (a, b) in enumerate(zip(found, wanted, strict=True)):
             yield from _walk(f"{path}[{n}]", a, b)
+    elif isinstance(found, list) and isinstance(wanted, list):  # a short text would show only what they share
+        yield path, [a for a in found if a not in wanted] or None, [b for b in wanted if b not in found] or None
     else:
         yield path, found, wanted
 

@@ -46,6 +46,7 @@ COLLECTIONS = {
     "Event": "api/v1",
     "Lease": "apis/coordination.k8s.io/v1",
     "NetworkPolicy": "apis/networking.k8s.io/v1",
+    "Node": "api/v1",
     "PersistentVolume": "api/v1",
     "PersistentVolumeClaim": "api/v1",
     "Pod": "api/v1",
@@ -56,7 +57,7 @@ COLLECTIONS = {
     "StorageClass": "apis/storage.k8s.io/v1",
 }
 """The API group of each kind of object that we use."""
-_IN_NO_NAMESPACE = ("PersistentVolume", "StorageClass")
+_IN_NO_NAMESPACE = ("Node", "PersistentVolume", "StorageClass")
 _PLURALS = {"NetworkPolicy": "networkpolicies", "StorageClass": "storageclasses"}
 
 
@@ -146,6 +147,16 @@ class Api:
             return False
         return True
 
+    def mark(self, kind: str, name: str, **metadata: Mapping[str, str | None]) -> bool:
+        """Set `labels` or `annotations` of an object; the value None removes one. Returns whether the object exists."""
+        try:
+            self.send("PATCH", self.path(kind, name), json.dumps({"metadata": metadata}), kind="merge-patch+json")
+        except Status as status:
+            if status.number != http.client.NOT_FOUND:
+                raise self.error(status) from None
+            return False
+        return True
+
     def at_once(self, work: Callable[[A], B], items: Iterable[A]) -> list[B]:
         """Call `work` for all items in parallel. Raises the error of the first item that failed."""
         return list(self._pool.map(work, items))
@@ -164,7 +175,7 @@ class Api:
             path: the path on the server.
             body: the text to send.
             query: parameters for the URL.
-            kind: content type of the body: ``json``, ``apply-patch+yaml``, ``merge-patch+json``.
+            kind: content type of the body: ``json``, ``apply-patch+yaml``, ``merge-patch+json``, ``json-patch+json``.
 
         Raises:
             Status: the server rejected the request.

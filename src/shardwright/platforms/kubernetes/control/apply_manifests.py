@@ -15,7 +15,7 @@ from typing import Any
 from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.platforms.kubernetes.control.api import MANAGER, Api, Status
+from shardwright.platforms.kubernetes.control.api import MANAGER, Api, Object, Status
 from shardwright.platforms.kubernetes.control.volumes import release_set
 from shardwright.platforms.kubernetes.differences import FieldChange, differences
 from shardwright.platforms.kubernetes.manifests import Manifest
@@ -92,12 +92,17 @@ def write(api: Api, clock: Clock, changes: Sequence[ObjectChange], allowed: Coll
             pass
 
 
+def as_applied(api: Api, manifest: Manifest, found: Object | None, *, force: bool) -> Object:
+    """What an apply would make of the object `found`, except for the size of volumes. For errors, see `compare`."""
+    return _apply(api, _claiming(manifest, _other_size(manifest, found)), dry=True, force=force)
+
+
 def _compared(api: Api, manifest: Manifest, force: bool) -> ObjectChange | ShardwrightError | None:
     try:
         found = api.get(manifest.kind, manifest.name)
         _require_ours(manifest, found)
         size = _other_size(manifest, found)
-        wanted = _apply(api, _claiming(manifest, size), dry=True, force=force)
+        wanted = as_applied(api, manifest, found, force=force)
     except ShardwrightError as error:
         return error
     if found is None:

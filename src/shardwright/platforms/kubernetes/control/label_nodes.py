@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Mapping
 
-from shardwright.platforms.kubernetes.control.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.api import Api, Object
 from shardwright.spec.kubernetes import READY, node_label
 
-_NODES = "/api/v1/nodes"
 Labels = Mapping[str, Mapping[str, str]]
 
 
@@ -18,7 +16,7 @@ def read_nodes(api: Api) -> list[Object]:
     Raises:
         ShardwrightError: we lack the right to read nodes.
     """
-    return list(api.read(_NODES).get("items") or ())
+    return api.objects("Node")
 
 
 def node_labels(api: Api) -> Labels:
@@ -41,12 +39,6 @@ def label_nodes(api: Api, labels: Labels, cluster: str, ready: Collection[str]) 
     label, changes = node_label(api.namespace, cluster), []
     for node, found in sorted(labels.items()):
         wanted = READY if node in ready else None
-        if found.get(label) == wanted:
-            continue
-        try:
-            body = json.dumps({"metadata": {"labels": {label: wanted}}})
-            api.send("PATCH", f"{_NODES}/{node}", body, kind="merge-patch+json")
-        except Status as status:
-            raise api.error(status) from None
-        changes.append(f"{node}: {'set' if wanted else 'remove'} the label {label}")
+        if found.get(label) != wanted and api.mark("Node", node, labels={label: wanted}):
+            changes.append(f"{node}: {'set' if wanted else 'remove'} the label {label}")
     return tuple(changes)

@@ -17,6 +17,7 @@ from shardwright.model.process import Process
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
+from shardwright.platforms.kubernetes.control.added_fields import added_fields
 from shardwright.platforms.kubernetes.control.api import Api, Object
 from shardwright.platforms.kubernetes.control.apply_manifests import CONSENT, ObjectChange, compare, rows_of, write
 from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca, refuse_other_encryption
@@ -26,7 +27,7 @@ from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
-from shardwright.platforms.kubernetes.control.refresh_files import refresh_files
+from shardwright.platforms.kubernetes.control.refresh_files import refresh_files, unconfirmed_files
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
 from shardwright.platforms.kubernetes.control.rights import require_rights
 from shardwright.platforms.kubernetes.control.stale_containers import (
@@ -105,6 +106,7 @@ class KubernetesPlatform:
     _named: Collection[str] = ()
     _appendonly: str = ""
     _volumes: tuple[Finding, ...] = ()
+    _refreshed: dict[str, str] = field(default_factory=dict)
     _progress: Progress = no_progress
 
     @property
@@ -182,7 +184,9 @@ class KubernetesPlatform:
         self._progress = progress
         pods = read_pods(self.api, self.spec.name)
         if self.creates_pods:
-            pods = self._bring()
+            existed, pods = bool(pods), self._bring()
+            if existed:  # an earlier run may have ended right after it wrote the configuration
+                self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
         elif not pods:
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
@@ -237,7 +241,8 @@ class KubernetesPlatform:
     def findings(self) -> Iterable[Finding]:
         """See `Platform.findings`."""
         growing = growing_volumes(read_claims(self.api, self.spec))
-        return (*self._failing(), *self.places.findings, *self._volumes, *growing, *unchecked_nodes(self.spec))
+        unknown = (*unconfirmed_files(self._refreshed), *unchecked_nodes(self.spec))
+        return (*self._failing(), *self.places.findings, *self._volumes, *growing, *unknown)
 
     def _failing(self) -> Iterable[Finding]:
         """The pods that do not run. A deploy has waited for all of them."""
@@ -257,8 +262,10 @@ class KubernetesPlatform:
 
     def drift(self) -> HostDrift | None:
         """See `Platform.drift`. Compares the existing objects with `cluster.yml`."""
-        changes = compare(self.api, self._wanted(), (CONSENT,))
+        wanted = self._wanted()
+        changes = compare(self.api, wanted, (CONSENT,))
         rows = [row for change in changes for row in rows_of(change)]
+        rows += added_fields(self.api, wanted)
         return HostDrift((*rows, *pod_drift(self.api, self.spec, self._failing())), unseen=(Truth.KERNEL,))
 
     def fault(self, target: DrillTarget, seconds: float) -> Fault:  # noqa: ARG002 - as the seam has it
@@ -278,10 +285,11 @@ class KubernetesPlatform:
         refuse_other_mode(self.spec, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
         refuse_image_change(pods.values(), pods_of(self.spec).image)
+        self._volumes = ()
         if not claims:
-            refuse_second_cluster(self.api, self.spec, self.allowed)
+            self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed)
         if any(f"data-{seat.name}" not in claims for seat in declared_seats(self.spec)):
-            self._volumes = check_class(self.api, self.spec, self.allowed)
+            self._volumes += check_class(self.api, self.spec, self.allowed)
         self._remember_lines()
         members = self._members(claims)
         if members != wanted_members(self.spec):
@@ -364,5 +372,10 @@ class KubernetesPlatform:
             write(self.api, self.clock, changes, self.allowed)
             self._written += changes
             if any(change.fields and change.manifest.kind in _CONFIGURATION for change in changes):
-                refresh_files(self.api, self.spec.name)
+                self._refresh_files()
             self._progress(ProgressEvent(Moment.FINISHED, "objects"))
+
+    def _refresh_files(self) -> Collection[str]:
+        found = refresh_files(self.api, self.clock, self.spec.name, PodStreams(self.api).output, self._progress)
+        self._refreshed |= found
+        return found

@@ -2,6 +2,8 @@
 
 Each connection is a WebSocket to the API server, and the kubelet connects it to the port in the pod. Every message
 starts with a channel number: 0 for data, 1 for errors. The first message of each channel has the port number.
+
+A command in a pod uses the same protocol, without port numbers. Its output is channel 1.
 """
 
 from __future__ import annotations
@@ -13,17 +15,20 @@ import socket
 import ssl
 import struct
 from base64 import b64encode
+from collections.abc import Sequence
+from contextlib import closing
 from typing import cast
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.process import seat_name
+from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.connection import ApiConnection
 from shardwright.platforms.kubernetes.control.kubeconfig import Login
 
 _DATA, _ERROR = 0, 1
+_OUTPUT = 1
 _CLOSE, _PING, _PONG, _BINARY = 8, 9, 10, 2
 _MESSAGE = re.compile(r'"message":"((?:[^"\\]|\\.)*)')
 _LONGEST_HEAD = 16_384
@@ -42,25 +47,40 @@ class PodStreams:
         Raises:
             OSError: the connection failed. The text says why.
         """
+        path = f"{self._api.path('Pod', seat_name(seat), 'portforward')}?ports={endpoint.port}"
+        return cast(socket.socket, ForwardedPort(*self._open(path, timeout)))
+
+    def output(self, pod: str, command: Sequence[str], timeout: float) -> bytes:
+        """Run a command in the container of a server, like `kubectl exec`. Returns the first line that it prints.
+
+        Raises:
+            OSError: the connection failed. The text says why.
+        """
+        query = urlencode({"container": SERVER, "stdout": "true", "command": command}, doseq=True)
+        said = b""
+        with closing(_Output(*self._open(f"{self._api.path('Pod', pod, 'exec')}?{query}", timeout))) as stream:
+            while b"\n" not in said and len(said) < _PIECE and (piece := stream.recv(_PIECE)):
+                said += piece
+        return said.partition(b"\n")[0]
+
+    def _open(self, path: str, timeout: float) -> tuple[socket.socket, bytes]:
         login = self._api.login
         try:
-            return self._open(login, seat, endpoint, timeout)
+            return self._open_as(login, path, timeout)
         except PermissionError:
             self._api.log_in_again(login)
-            return self._open(self._api.login, seat, endpoint, timeout)
+            return self._open_as(self._api.login, path, timeout)
 
-    def _open(self, login: Login, seat: Seat, endpoint: Endpoint, timeout: float) -> socket.socket:
+    def _open_as(self, login: Login, path: str, timeout: float) -> tuple[socket.socket, bytes]:
         connection = ApiConnection(login, timeout)
         connection.connect()
         stream: socket.socket = connection.sock
         try:
             stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            path = f"{login.path}{self._api.path('Pod', seat_name(seat), 'portforward')}?ports={endpoint.port}"
-            rest = _upgrade(stream, path, urlsplit(login.server).netloc, login.headers)
+            return stream, _upgrade(stream, login.path + path, urlsplit(login.server).netloc, login.headers)
         except BaseException:
             stream.close()
             raise
-        return cast(socket.socket, ForwardedPort(stream, rest))
 
 
 class ForwardedPort:
@@ -143,13 +163,15 @@ class ForwardedPort:
         elif kind == _CLOSE:
             self._ended = True
         elif kind != _PONG and message:
-            channel, rest = message[0], message[1:]
-            if channel not in self._opened:
-                self._opened.add(channel)
-                rest = rest[2:]
-            if channel == _ERROR and rest:
-                raise _refusal(rest.decode("utf-8", "replace"))
-            self._data += rest
+            self._receive(message[0], message[1:])
+
+    def _receive(self, channel: int, data: bytes) -> None:
+        if channel not in self._opened:
+            self._opened.add(channel)
+            data = data[2:]
+        if channel == _ERROR and data:
+            raise _refusal(data.decode("utf-8", "replace"))
+        self._data += data
 
     def _message(self, kind: int, payload: bytes) -> None:
         """Send one message.
@@ -164,6 +186,14 @@ class ForwardedPort:
         else:
             head = struct.pack("!BBQ", 128 | kind, 128 | 127, size)
         self._stream.sendall(head + b"\0\0\0\0" + payload)
+
+
+class _Output(ForwardedPort):
+    """What a command in a pod prints."""
+
+    def _receive(self, channel: int, data: bytes) -> None:
+        if channel == _OUTPUT:
+            self._data += data
 
 
 def _upgrade(stream: socket.socket, path: str, host: str, headers: dict[str, str]) -> bytes:

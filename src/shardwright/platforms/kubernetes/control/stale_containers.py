@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.containers import sidecar_secret
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.api import Api, Object
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import tls_secret
 from shardwright.platforms.kubernetes.pods import PodState
@@ -50,16 +50,16 @@ def delete_unused_scripts(api: Api, spec: ClusterSpec) -> Iterator[str]:
 def _changes(api: Api, spec: ClusterSpec) -> Iterator[tuple[str, str]]:
     """The time and description of the last change to anything that a container reads only at startup."""
     if spec.exporter or spec.haproxy:
-        yield _written(api, sidecar_secret(spec.name)), "its sidecars have a new configuration"
+        yield data_written(api.get("Secret", sidecar_secret(spec.name))), "its sidecars have a new configuration"
     if spec.sentinel and spec.tls:
-        yield _written(api, tls_secret(spec)), "its Sentinel reads the new certificate at the start"
+        yield data_written(api.get("Secret", tls_secret(spec))), "its Sentinel reads the new certificate at the start"
     for service in api.objects("Service", f"{selector(spec.name)},shardwright/shard") if spec.haproxy else ():
         meta = service["metadata"]
         yield meta["creationTimestamp"], f"its haproxy looks up the new Service {meta['name']} at the start"
 
 
-def _written(api: Api, secret: str) -> str:
-    """When the data of a Secret was last written, as in RFC 3339; empty if that is unknown."""
-    writers = (api.get("Secret", secret) or {}).get("metadata", {}).get("managedFields") or ()
+def data_written(found: Object | None) -> str:
+    """When the data of a Secret or ConfigMap was last written, as in RFC 3339; empty if that is unknown."""
+    writers = (found or {}).get("metadata", {}).get("managedFields") or ()
     fields = {"f:data", "f:stringData"}
     return max((str(one.get("time", "")) for one in writers if fields & {*one.get("fieldsV1", ())}), default="")

@@ -6,7 +6,6 @@ claim is changed separately. Then the StatefulSet is deleted without its pods an
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
@@ -14,7 +13,7 @@ from shardwright.errors import ApplyError, PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.api import Api, Object, Status, if_allowed
+from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.manifests import Manifest, larger_claim, pods_of, wanted_members
 from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
@@ -37,17 +36,24 @@ def read_claims(api: Api, spec: ClusterSpec) -> dict[str, Object]:
     return {claim["metadata"]["name"]: claim for claim in api.objects("PersistentVolumeClaim", selector(spec.name))}
 
 
-def refuse_second_cluster(api: Api, spec: ClusterSpec, allowed: Collection[str]) -> None:
+def refuse_second_cluster(api: Api, spec: ClusterSpec, allowed: Collection[str]) -> tuple[Finding, ...]:
     """Ask for consent if a cluster of this name has volumes in another namespace, because a deploy does not move them.
 
-    Users who may not list the claims of all namespaces are not asked.
+    Returns a warning if the user may not list the claims of all namespaces.
 
     Raises:
         PlanError: there are such volumes, but `allowed` lacks ``starts-second-cluster``; or both clusters would write
             to the same directories (``volume-directory-used``).
     """
     cluster = spec.name
-    found = if_allowed(lambda: api.read("/api/v1/persistentvolumeclaims", labelSelector=selector(cluster))) or {}
+    found = if_allowed(lambda: api.read("/api/v1/persistentvolumeclaims", labelSelector=selector(cluster)))
+    if found is None:
+        text = (
+            f"{cluster} is new in namespace {api.namespace}. This user may not list the claims of other namespaces, "
+            "so nothing proves that it has no data there"
+        )
+        hint = "if you changed kubernetes.namespace, put it back: the data has not moved"
+        return (Finding("namespaces-unknown", Severity.WARNING, cluster, text, hint),)
     if others := sorted({claim["metadata"]["namespace"] for claim in found.get("items") or ()} - {api.namespace}):
         text = (
             f"{cluster} has its data in namespace {', '.join(others)}. This deploy would leave it there, and start a "
@@ -57,6 +63,7 @@ def refuse_second_cluster(api: Api, spec: ClusterSpec, allowed: Collection[str])
         if refusal := missing_consent((hazard,), allowed, f"the deploy to namespace {api.namespace}"):
             raise refusal
         _refuse_same_export(api, spec, others)
+    return ()
 
 
 def _refuse_same_export(api: Api, spec: ClusterSpec, namespaces: Iterable[str]) -> None:
@@ -128,12 +135,8 @@ def label_unused(api: Api, claims: Mapping[str, Object], used: Collection[str], 
         unused = name.removeprefix("data-") not in used
         if unused == (UNUSED in (claim["metadata"].get("labels") or {})) or (unused and not add):
             continue
-        body = json.dumps({"metadata": {"labels": {UNUSED: "true" if unused else None}}})
-        try:
-            api.send("PATCH", api.path("PersistentVolumeClaim", name), body, kind="merge-patch+json")
-        except Status as status:
-            raise api.error(status) from None
-        yield f"PersistentVolumeClaim {name}: {'set' if unused else 'remove'} the label {UNUSED}"
+        if api.mark("PersistentVolumeClaim", name, labels={UNUSED: "true" if unused else None}):
+            yield f"PersistentVolumeClaim {name}: {'set' if unused else 'remove'} the label {UNUSED}"
 
 
 def growing_volumes(claims: Mapping[str, Object]) -> Iterator[Finding]:

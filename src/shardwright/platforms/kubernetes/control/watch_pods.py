@@ -10,6 +10,7 @@ Without the pod, another member could get its volume on the same node. Then only
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from uuid import uuid4
 
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.control.api import Api, Object
@@ -24,6 +25,7 @@ CHECK_LIMIT = 15.0
 """A container that has run for this many seconds has accepted its volume, even if its server does not answer yet."""
 OBSERVED_LIMIT = 30.0
 """Time limit in seconds for Kubernetes to process a changed StatefulSet. It usually takes a tenth of a second."""
+_REFUSED = "FailedCreate"
 Tell = Callable[[str, int, int], object]
 """Is told about the progress: the pod that is missing and why, how many pods run, and how many should."""
 
@@ -51,6 +53,32 @@ def read_revisions(api: Api, cluster: str) -> dict[str, str]:
 def _observed(stateful_set: Object) -> bool:
     status = stateful_set.get("status") or {}
     return bool(status.get("observedGeneration") == stateful_set["metadata"]["generation"])
+
+
+class _Refusals:
+    """Tells whether the namespace still refuses pods.
+
+    The event about a refusal stays for an hour, and the controller tries ever more rarely. An annotation on the
+    StatefulSet makes it try at once. Kubernetes drops events that repeat often, so a long silence is a refusal, too.
+    """
+
+    def __init__(self, api: Api, clock: Clock) -> None:
+        self._api, self._clock = api, clock
+        self._first: dict[str, tuple[float, set[str]]] = {}
+
+    def hold(self, pods: Iterable[str]) -> bool:
+        """Whether one of these missing pods was refused again since the first question about it."""
+        again = [self._again(name) for name in {pod.rpartition("-")[0] for pod in pods}]
+        return any(again)
+
+    def _again(self, name: str) -> bool:
+        events = self._api.objects("Event", fieldSelector=f"involvedObject.name={name},reason={_REFUSED}")
+        versions = {event["metadata"]["resourceVersion"] for event in events}
+        if name not in self._first:
+            self._first[name] = self._clock.now(), versions
+            self._api.mark("StatefulSet", name, annotations={"shardwright/try-again": uuid4().hex})
+        began, old = self._first[name]
+        return bool(versions - old) or self._clock.now() - began > OBSERVED_LIMIT
 
 
 class PodWait:
@@ -81,6 +109,7 @@ class PodWait:
         """
         began, old = self._clock.now(), but or {}
         since: dict[str, float] = {}
+        refusals = _Refusals(self._api, self._clock)
         while True:
             pods = read_pods(self._api, self._cluster)
             missing = [n for n in names if not _runs(pods.get(n), old.get(n, ""))]
@@ -93,7 +122,10 @@ class PodWait:
             stuck = [pods[n] for n in missing if n in pods and pods[n].reason and not pods[n].leaving]
             replaced = self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}
             reasons = self._reasons(missing, pods, waited) | replaced
-            if waited > LIMIT or (waited > GRACE and any(reason in HOPELESS for reason, _ in reasons.values())):
+            hopeless = {reason for reason, _ in reasons.values()} & HOPELESS.keys()
+            if not refusals.hold(name for name, (reason, _) in reasons.items() if reason == _REFUSED):
+                hopeless.discard(_REFUSED)
+            if waited > LIMIT or (waited > GRACE and hopeless):
                 raise _not_running(reasons, len(names), waited, self._api.namespace)
             first, (reason, words) = next(iter(reasons.items()))
             self._tell(f"{first}: {reason or 'starting'} {words[:120]}".strip(), len(names) - len(missing), len(names))
@@ -168,6 +200,8 @@ def _why(pod: PodState | None) -> tuple[str, str]:
         return "Terminating", f"it has not ended on node {pod.node}"
     if pod.running and pod.stopped:
         return pod.stopped[0].reason, f"its {pod.stopped[0].name} does not run. {pod.stopped[0].words}".strip()
+    if "Image" in pod.reason:  # other nodes may have it, and the kubelet does not name its own
+        return pod.reason, f"{pod.words}, on node {pod.node}"
     return pod.reason, pod.words
 
 
