@@ -379,6 +379,8 @@ def test_a_cluster_made_by_hand_moves_to_new_pods_while_clients_write(environmen
         assert "All 16384 slots covered" in made, made
         path = "--output=jsonpath={.items[*].status.podIP}"
         old = hand.kubectl("get", "pods", "--selector=app=redis", path).split()
+        # `--cluster create` ends before all servers take writes.
+        wait_for(lambda: all(redis.Redis(host=at).cluster("INFO")["cluster_state"] == "ok" for at in old))
         env = {**os.environ, "KUBECONFIG": str(home / "deployer.kubeconfig")}
         adopt = ["adopt", "app=redis", "--namespace=hand", "--name=taken", f"--directory={tmp_path}", "--force"]
         deploy = ["deploy", str(home), "--data", "allow=moves-most-slots"]
