@@ -57,9 +57,10 @@ def deploy(pods: Pods, wanted: int = 0) -> str:
 
 def test_pods_get_the_files_of_a_deploy_that_was_killed_after_it_wrote_them(pods: Pods) -> None:
     pods.write(SMALL, ("settings: {", "settings: {slowlog-max-len: 77, "))
-    program = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.kit.killed_deploy", "1", "after"]
+    effect = "PATCH /api/v1/namespaces/obstacles/configmaps/cache"
+    program = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.kit.killed_deploy", effect, "after"]
     killed = pods.start_program(program, "deploy").communicate(timeout=200)[0]
-    assert "effect 1: PATCH /api/v1/namespaces/obstacles/configmaps/cache" in killed, killed
+    assert effect in killed, killed
     assert "pod-files-unknown" not in deploy(pods)
     for shard in (1, 2, 3):
         assert "slowlog-max-len 77" in pods.shell(f"cache-shard-{shard}-0", "cat /etc/shardwright/server.conf")
@@ -80,7 +81,9 @@ def test_a_user_who_may_not_look_into_pods_is_warned_once(pods: Pods) -> None:
 
 def test_drift_lists_the_fields_that_others_added(pods: Pods) -> None:
     def added() -> dict[tuple[str, str], str]:
-        rows = json.loads(pods.run("drift", "--json")[1])["drift"]
+        said = pods.run("drift", "--json")[1]
+        assert "ERROR" not in said, said
+        rows = json.loads(said[said.index("{") :])["drift"]
         return {(row["subject"], row["name"]): row["found"] for row in rows if row["code"] == "drift-added"}
 
     port = {"name": "door", "port": 22}

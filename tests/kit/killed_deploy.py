@@ -1,6 +1,6 @@
 """Runs `shardwright`, and kills it right before or after one of its effects on Kubernetes.
 
-    python -m tests.kit.killed_deploy NUMBER before|after ARGUMENTS...
+    python -m tests.kit.killed_deploy NUMBER|NAME before|after ARGUMENTS...
 
 An effect is a request that changes an object, or a batch of commands that changes one server. The first one has the
 number 1. Requests for the lock don't count, because their number depends on time. A run with fewer effects ends
@@ -25,18 +25,18 @@ from shardwright.platforms.kubernetes.control.api import Api
 MOMENTS = ("before", "after")
 
 
-def killing(fatal: int, moment: str) -> Callable[[str, Callable[[], Any]], Any]:
-    """A function that carries out effects, and kills this process at the one with the number `fatal`."""
+def killing(fatal: str, moment: str) -> Callable[[str, Callable[[], Any]], Any]:
+    """A function that carries out effects, and kills this process at the one with the number or name `fatal`."""
     numbers = count(1)
 
     def carry_out(name: str, effect: Callable[[], Any]) -> Any:
         number = next(numbers)
-        if number == fatal:
+        if last := fatal in (str(number), name):
             print(f"killed {moment} effect {number}: {name}", flush=True)
-        if (number, moment) == (fatal, "before"):
+        if last and moment == "before":
             os.kill(os.getpid(), signal.SIGKILL)
         done = effect()
-        if (number, moment) == (fatal, "after"):
+        if last and moment == "after":
             os.kill(os.getpid(), signal.SIGKILL)
         return done
 
@@ -65,5 +65,5 @@ def watch(carry_out: Callable[[str, Callable[[], Any]], Any]) -> None:
 
 
 if __name__ == "__main__":
-    watch(killing(int(sys.argv[1]), sys.argv[2]))
+    watch(killing(sys.argv[1], sys.argv[2]))
     main(sys.argv[3:])
