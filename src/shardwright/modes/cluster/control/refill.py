@@ -20,7 +20,7 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
-from shardwright.modes.cluster.control.converge import LOADING_LIMIT, await_views
+from shardwright.modes.cluster.control.converge import await_views
 from shardwright.modes.cluster.control.databases import count_keys
 from shardwright.modes.cluster.control.observe import TIMEOUT, observe, refit
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
@@ -29,6 +29,7 @@ from shardwright.modes.cluster.plan.form import prepare_phase
 from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.lost_shards import WHILE_RESTORING, give_up_lost_shards_phase, is_restoring
 from shardwright.modes.cluster.plan.refusals import leftover_ids, lost_owners, refuse_failing_disks, refuse_unsafe_state
+from shardwright.modes.cluster.plan.rolling_restart import BYTES_A_SECOND
 from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -83,7 +84,7 @@ def plan_refill(topology: Topology, context: RunContext) -> Refill:
         Phase("prepare the restore", _configure(seats, WHILE_RESTORING, temporary=True), Until.WRITABLE, 60.0),
         functions_phase(state, slots),
     )
-    after = Phase("end the restore", _configure(seats, usual, temporary=False), Until.CONFIGURED, LOADING_LIMIT), slots
+    after = Phase("end the restore", _configure(seats, usual, temporary=False), Until.CONFIGURED, 60.0), slots
     hazards = tuple(_other_keys(seats, rest, context))
     refuse_failing_disks(topology, state, Plan(after, (), ""))
     return Refill(topology, shards, hazards, tuple(phase for phase in before if phase and phase.steps), after)
@@ -110,7 +111,9 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
     for phase in made.before:
         runner.carry_out(phase, look(), last=True)
     write()
-    settings, slots = made.after
+    (settings, slots), views = made.after, look().views
+    held = sum(views[shard.primary].memory_used for shard in made.shards)  # they write it to append-only files
+    settings = replace(settings, limit=settings.limit + held / BYTES_A_SECOND)
     for last in filter(None, (settings, give_up_lost_shards_phase(look())[0], slots)):
         state = look()
         check()
