@@ -29,10 +29,10 @@ from shardwright.modes.cluster.plan.form import prepare_phase
 from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.lost_shards import WHILE_RESTORING, give_up_lost_shards_phase, is_restoring
 from shardwright.modes.cluster.plan.refusals import leftover_ids, lost_owners, refuse_failing_disks, refuse_unsafe_state
-from shardwright.modes.cluster.plan.rolling_restart import BYTES_A_SECOND
 from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.setting_trials import BYTES_A_SECOND
 from shardwright.modes.run_context import RunContext
 
 
