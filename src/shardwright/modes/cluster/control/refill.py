@@ -111,10 +111,11 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
     for phase in made.before:
         runner.carry_out(phase, look(), last=True)
     write()
-    (settings, slots), views = made.after, look().views
-    held = sum(views[shard.primary].memory_used for shard in made.shards)  # they write it to append-only files
+    settings, slots = made.after
+    filled = look()
+    held = sum(filled.views[shard.primary].memory_used for shard in made.shards)  # goes to append-only files
     settings = replace(settings, limit=settings.limit + held / BYTES_A_SECOND)
-    for last in filter(None, (settings, give_up_lost_shards_phase(look())[0], slots)):
+    for last in filter(None, (settings, give_up_lost_shards_phase(filled)[0], slots)):
         state = look()
         check()
         runner.carry_out(last, state, last=True)
