@@ -8,7 +8,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -24,6 +23,7 @@ from tests.kit.ansible_runs import BIN
 from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, client
 from tests.kit.ports import block
+from tests.kit.repeating import repeating
 from tests.kit.servers import bundled_binary
 from tests.kit.stale_readers import stale_readers
 
@@ -38,24 +38,17 @@ COMMAND = ("restore", ".", "--from", "sets")
 def clients_at_the_door(ports: list[int]) -> Iterator[list[tuple[int, int]]]:
     """Try to log in to every server all the time. Collects the port and the number of keys of each success."""
     entered: list[tuple[int, int]] = []
-    over = threading.Event()
 
     def knock() -> None:
-        while not over.wait(0.05):
-            for port in ports:
-                try:
-                    with redis.Redis("127.0.0.1", port, password=CANARY, retry=Retry(NoBackoff(), 0)) as one:
-                        entered.append((port, one.dbsize()))
-                except redis.RedisError:
-                    time.sleep(0.001)
+        for port in ports:
+            try:
+                with redis.Redis("127.0.0.1", port, password=CANARY, retry=Retry(NoBackoff(), 0)) as one:
+                    entered.append((port, one.dbsize()))
+            except redis.RedisError:
+                time.sleep(0.001)
 
-    thread = threading.Thread(target=knock, daemon=True)
-    thread.start()
-    try:
+    with repeating(knock, pause=0.05, limit=10):
         yield entered
-    finally:
-        over.set()
-        thread.join(10)
 
 
 def fill_in(local: Local) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import threading
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,6 +13,7 @@ from pathlib import Path
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+from tests.kit.repeating import repeating
 
 ROOT = Path(__file__).resolve().parents[2]
 PYINFRA = Path(sys.executable).with_name("pyinfra")
@@ -139,27 +139,22 @@ def watched_arguments(needle: str) -> Iterator[list[str]]:
     Includes those of the lab hosts.
     """
     seen: list[str] = []
-    over = threading.Event()
     wanted = needle.encode()
 
-    def watch() -> None:
-        looks = Counter[str]()
-        while not over.wait(0.01):
-            looks = Counter({pid: looks[pid] + 1 for pid in os.listdir("/proc") if pid.isdigit()})
-            for pid, age in looks.items():
-                if pid == str(os.getpid()) or (age > 20 and age % 20):  # old processes rarely change their arguments
-                    continue
-                try:
-                    line = Path("/proc", pid, "cmdline").read_bytes()
-                except OSError:
-                    continue
-                if wanted in line:
-                    seen.append(line.replace(b"\0", b" ").decode(errors="replace")[:200])
+    looks = Counter[str]()
 
-    thread = threading.Thread(target=watch, daemon=True)
-    thread.start()
-    try:
+    def watch() -> None:
+        nonlocal looks
+        looks = Counter({pid: looks[pid] + 1 for pid in os.listdir("/proc") if pid.isdigit()})
+        for pid, age in looks.items():
+            if pid == str(os.getpid()) or (age > 20 and age % 20):  # old processes rarely change their arguments
+                continue
+            try:
+                line = Path("/proc", pid, "cmdline").read_bytes()
+            except OSError:
+                continue
+            if wanted in line:
+                seen.append(line.replace(b"\0", b" ").decode(errors="replace")[:200])
+
+    with repeating(watch, pause=0.01, limit=5):
         yield seen
-    finally:
-        over.set()
-        thread.join(5)
