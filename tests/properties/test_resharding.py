@@ -159,6 +159,20 @@ def test_a_primary_with_slots_keeps_its_shard(before: ClusterSpec, after: Cluste
     assert_the_rest_is_as_printed(world, wanted, printed)
 
 
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [(spec(9, 3, 1, ()), spec(9, 4, 1, {0})), (spec(10, 3, 1, {7, 8}), spec(10, 3, 1, {0, 1, 2}))],
+)
+def test_a_replica_that_follows_the_slots_of_its_primary_goes_where_the_plan_says(
+    before: ClusterSpec, after: ClusterSpec
+) -> None:
+    world, wanted = formed(placed(before)), placed(after)
+    _, printed = planned(wanted, world)
+    promised = {step.node: step.primary_id for step in printed.steps if isinstance(step, Replicate)}
+    assert_the_rest_is_as_printed(world, wanted, printed)
+    assert promised.items() <= primaries(world).items()
+
+
 def test_a_plan_that_resets_replicas_shows_the_slots_that_move_to_them() -> None:
     """Three shards with a replica each become six without: whoever allows the resets must know what they are for."""
     world, wanted = formed(placed(spec(6, 3, 1, ()))), placed(spec(6, 6, 0, ()))
@@ -185,17 +199,30 @@ def test_all_hosts_are_replaced_at_once(replicas: int) -> None:
 
 
 def assert_the_rest_is_as_printed(world: Stepwise, wanted: Topology, printed: Plan) -> None:
-    """But for replicas that have moved by themselves: they follow whoever took all slots of their primary at once."""
+    """Holds for the run, which fits the topology once, and for a new run after any phase.
+
+    A replica follows by itself whoever takes all slots of its primary at once. That may be what a later step asks for.
+    If not, a shard has a replica too many, and a new run may keep another one than this run does.
+    """
+    fitted, _ = planned(wanted, world)
+    strayed = False
     while steps_of(printed):
-        before = primaries(world)
-        world.run(printed.phases[0].steps)
-        moved = {seat for seat, primary in primaries(world).items() if primary != before[seat]}
-        _, rest = planned(wanted, world)
+        phase, before = printed.phases[0], primaries(world)
+        world.run(phase.steps)
+        followed = {(seat, primary) for seat, primary in primaries(world).items() if primary != before[seat]}
         left = [
-            replace(phase, steps=tuple(s for s in phase.steps if not (isinstance(s, Replicate) and s.node in moved)))
-            for phase in printed.phases[bool(printed.phases[0].steps) :]
+            replace(
+                later,
+                steps=tuple(
+                    s for s in later.steps if not (isinstance(s, Replicate) and (s.node, s.primary_id) in followed)
+                ),
+            )
+            for later in printed.phases[1:]
         ]
+        rest = plan(fitted, world.state(fitted))
         assert steps_of(rest) == steps_of(replace(printed, phases=tuple(left)))
+        strayed |= phase.name == "move slots" and bool(followed)
+        assert strayed or steps_of(planned(wanted, world)[1]) == steps_of(rest)
         printed = rest
 
 

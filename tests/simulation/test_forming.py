@@ -101,6 +101,18 @@ def test_killed_several_times_in_a_row_the_last_run_ends_whole(
     assert breaches == []
 
 
+def test_elections_stay_off_until_all_nodes_know_the_roles() -> None:
+    """The last kill leaves a cluster that reports ok, with one node that does not know the primary of a replica."""
+    wanted = topology(5, 2)
+    cluster = servers_for(wanted, Network(2, (0.0002, 0.0018358971611370427), 0.0))
+    for effect, pause in ((5, 0.0), (1, 0.3), (45, 0.0)):
+        interrupted(wanted, cluster, Fault(effect, "before"))
+        cluster.clock.sleep(pause)
+    assert any("has an old picture" in fault for fault in judge(wanted, cluster))
+    deploy(wanted, cluster)
+    assert judge(wanted, cluster) == []
+
+
 # Redis too, once the test below holds: a lost PONG leaves the same one-sided acquaintance.
 @quickly
 @given(topologies((3, 5), (0, 1), ("valkey",)), networks(loss=0.1, slowest=0.1))

@@ -110,9 +110,10 @@ def _not_joined(topology: Topology, state: ClusterState) -> bool:
 
 
 def _unfinished(state: ClusterState) -> bool:
-    """Whether an earlier run was interrupted while it formed the cluster, before every node reported ok."""
-    views = [node.view for node in state.nodes.values()]
-    return any(not v.cluster_ok and v.settings.get("cluster-replica-no-failover") == "yes" for v in views)
+    """Whether an earlier run was interrupted while it formed the cluster, before all nodes agreed and reported ok."""
+    forming = [n.view for n in state.nodes.values() if n.view.settings.get("cluster-replica-no-failover") == "yes"]
+    differing = not state.agreed and not state.strangers  # waiting does not end differences about strangers
+    return any(differing or not view.cluster_ok for view in forming)
 
 
 def last_copy(node: NodeState, state: ClusterState) -> Iterator[Hazard]:
