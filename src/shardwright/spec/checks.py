@@ -109,7 +109,7 @@ def _ports(draft: Draft, index: int, host: HostSection) -> None:
             found = f"port {ports[0]} + {n} = {port} for instance {n + 1} of {host.name}"
             draft.refuse("port-out-of-range", at, found, "at most 65535", "use a lower port, or fewer instances")
         owners.setdefault(port, f"client port {port}")
-    if offset is None or draft.with_sentinels:
+    if offset is None or not draft.sharded:
         return
     for n, port in enumerate(ports):
         at = ("hosts", index, "ports", n) if host.ports else ("hosts", index)
@@ -126,7 +126,7 @@ def _ports(draft: Draft, index: int, host: HostSection) -> None:
 
 def _shards(draft: Draft) -> None:
     shards, replicas, engine = draft.number("shards"), draft.number("replicas"), draft.get("engine", EngineSection)
-    if shards is not None and shards < 3 and not draft.with_sentinels:
+    if shards is not None and shards < 3 and draft.sharded:
         hint = "of 2 primaries no majority is left when one fails, so no replica could ever take over"
         draft.refuse("too-few-shards", ("shards",), f"have {shards}", "need at least 3 (a majority of primaries)", hint)
     if replicas == 0:

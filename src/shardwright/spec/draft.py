@@ -127,6 +127,11 @@ class Draft:
         """Whether the deployment is one primary with Sentinels, without hash slots."""
         return bool(self.sections.get("mode") == Mode.SENTINEL)
 
+    @property
+    def sharded(self) -> bool:
+        """See `Mode.sharded`; also true if `mode` is invalid."""
+        return Mode(self.sections.get("mode") or Mode.CLUSTER).sharded
+
     def given(self, name: str) -> bool:
         """Whether the file has the top-level field `name`."""
         return isinstance(self.document.data, dict) and name in self.document.data

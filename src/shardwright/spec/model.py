@@ -34,6 +34,11 @@ class Mode(StrEnum):
     CLUSTER = "cluster"
     SENTINEL = "sentinel"
 
+    @property
+    def sharded(self) -> bool:
+        """Whether the keys are spread over shards whose servers talk over a cluster bus. If not, there is one shard."""
+        return self is Mode.CLUSTER
+
 
 class Platform(StrEnum):
     """Where the servers run: on VMs, bare metal or this machine; or in pods."""

@@ -13,7 +13,7 @@ from shardwright.model.process import Home
 from shardwright.model.servers import Servers
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
-from shardwright.spec.model import ClusterSpec, Mode
+from shardwright.spec.model import ClusterSpec
 
 STOP_SECONDS = 900.0
 """Time limit to stop a server. Its last snapshot takes minutes if it has much data."""
@@ -53,7 +53,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "setting": setting,
         "node": home.seat,
         "cluster": spec.name,
-        "slots": spec.mode is Mode.CLUSTER,
+        "slots": spec.mode.sharded,
         "address": home.address,
         "tls": tls_values(spec, home),
         # A server that listens on all addresses gets the address to announce on its host.

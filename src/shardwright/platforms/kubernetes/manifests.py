@@ -105,7 +105,7 @@ def _manifests(
     public, secret = _configuration(spec, server)
     if appendonly:
         public = with_appendonly("\n".join(public), appendonly).splitlines()
-    common = {**_common(spec, kube), **container_values(spec, kube, processes)}
+    common = {**_common(spec, kube, server), **container_values(spec, kube, processes)}
     if kube.made_class is not None:
         values = {**common, **asdict(kube.made_class), "storage_class": kube.storage_class}
         yield _made("StorageClass", kube.storage_class, "storage-class", values)
@@ -169,13 +169,13 @@ def _configuration(spec: ClusterSpec, server: Process) -> tuple[list[str], list[
     return [line for line in lines if line not in secret], secret
 
 
-def _common(spec: ClusterSpec, kube: KubernetesSpec) -> dict[str, object]:
+def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, object]:
     return {
         "cluster": spec.name,
         "engine": engine_of(spec.engine.product.value).product,
         "labels": kube.labels,
         "port": kube.port,
-        "bus_port": kube.port + spec.bus_offset,
+        "bus_port": home_of(spec, kube, server).ports.get("bus", 0),
     }
 
 

@@ -23,8 +23,8 @@ def shard_names(count: int) -> tuple[str, ...]:
 
 
 def shards_of(spec: ClusterSpec) -> tuple[str, ...]:
-    """The shards that `cluster.yml` asks for. With Sentinels there is one, and its first pod is ``NAME-server-0``."""
-    return ("server",) if spec.sentinel else shard_names(spec.shards)
+    """The shards that `cluster.yml` asks for. If the mode has only one, its first pod is ``NAME-server-0``."""
+    return shard_names(spec.shards) if spec.mode.sharded else ("server",)
 
 
 def declared_seats(spec: ClusterSpec) -> tuple[Seat, ...]:

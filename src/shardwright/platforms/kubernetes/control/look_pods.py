@@ -29,7 +29,7 @@ class Places:
     """The nodes, zones and addresses of a cluster's pods. This is their `ports.Addresses`.
 
     Each pod has a Service of its own. We and the other servers use the address of that Service. Adopted pods have none.
-    With Sentinels, `endpoints` has the names of the Services, and only `addresses` their IP addresses.
+    Without a cluster bus, `endpoints` has the names of the Services, and only `addresses` their IP addresses.
     """
 
     seats: tuple[Seat, ...] = ()
@@ -64,7 +64,7 @@ class Places:
         if labels and not adopted and not pods:
             raise none_to_adopt(api, labels)
         # A cluster finds its surplus pods by their shards.
-        surplus = {*pods} - {seat.name for seat in declared_seats(spec)} if spec.sentinel else set()
+        surplus = set() if spec.mode.sharded else {*pods} - {seat.name for seat in declared_seats(spec)}
         self.findings = (*_doubts(spec, zones, pods.values()), *_moving(spec, adopted))
         self.seats = tuple(
             Seat(pod.name, pod.node, (zones or {}).get(pod.node, ""), leaving=pod.name in surplus, shard=pod.shard)
@@ -78,7 +78,7 @@ class Places:
         }
         addresses |= {pod.name: pod.address for pod in adopted if pod.address}
         self.addresses = addresses
-        if named := spec.sentinel is not None:
+        if named := not spec.mode.sharded:
             addresses = {name: service_name(pods_of(spec), name) for name in addresses}
         self.endpoints = {
             name: Endpoint(host, port, port + spec.bus_offset, by_name=named) for name, host in addresses.items()

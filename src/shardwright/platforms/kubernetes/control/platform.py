@@ -113,7 +113,7 @@ class KubernetesPlatform:
     def connect(self) -> Connect | None:
         """See `Platform.connect`."""
         direct = pods_of(self.spec).access is Access.DIRECT
-        if direct and self.spec.sentinel:
+        if direct and not self.spec.mode.sharded:
             return self.places.connect
         return None if direct else PodStreams(self.api).connect
 
