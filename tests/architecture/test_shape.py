@@ -103,6 +103,13 @@ def named_in(source: str) -> set[str]:
     return {name.name for node in nodes for name in node.names}
 
 
+def test_pure_code_imports_no_module_with_effects() -> None:
+    """Only the modules that put a mode together may."""
+    joining = {f"shardwright/modes/{name}.py" for name in ("cluster/mode", "sentinel/mode", "run_context")}
+    nodes = ((s, node) for s in SOURCES if is_pure(s) for node in ast.walk(tree(s)) if isinstance(node, ast.ImportFrom))
+    assert {s for s, node in nodes if "control" in (node.module or "").split(".")} == joining
+
+
 def test_modes_import_no_hosts_and_plans_hold_no_addresses() -> None:
     modes = [s for s in SOURCES if s.startswith("shardwright/modes/")]
     assert len(modes) > 50

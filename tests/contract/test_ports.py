@@ -1,6 +1,7 @@
 """What every implementation of a port must do: those of real runs, and those in memory that other tests go by.
 
-How servers answer over `Transport` has files of its own: `test_deeds.py`, `test_words.py`, `test_error_replies.py`.
+How servers answer over `Transport` has files of its own: `test_server_behavior.py`, `test_server_replies.py`,
+`test_error_replies.py`.
 """
 
 from __future__ import annotations

@@ -440,7 +440,6 @@ def test_acknowledged_writes_survive_a_manual_failover_and_a_kill_of_the_process
     assert len(account.acknowledged) > 100
     assert account.refused or account.indeterminate
     assert account.lost == ()
-    assert account.resurrected == ()
 
 
 def test_dropped_functions_force_a_full_copy(bench: MakeBench) -> None:

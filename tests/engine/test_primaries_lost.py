@@ -32,9 +32,20 @@ def filled(made: Lab) -> dict[str, str]:
     """Keys that the replicas have, too."""
     pairs = fill(made, 2000)
     for n in primaries(made):
-        made[n].execute_command("WAIT", 1, 5000)
+        in_replicas(made, n)
         on_disk(made, n)
     return pairs
+
+
+def in_replicas(made: Lab, n: int) -> None:
+    """Wait until the replicas of a primary have confirmed all that it has now."""
+    offset = made[n].info("replication")["master_repl_offset"]
+
+    def confirmed() -> bool:
+        told = made[n].info("replication")
+        return all(told[f"slave{r}"]["offset"] >= offset for r in range(told["connected_slaves"]))
+
+    eventually(confirmed, "its replicas have all writes", 60)
 
 
 def on_disk(made: Lab, n: int) -> None:

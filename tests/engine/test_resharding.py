@@ -82,7 +82,8 @@ def test_a_replica_that_became_a_primary_starts_again_with_its_own_keys_alone(tm
         pairs = fill(made, 900)
         gone = [*pairs][600:]
         made.topology = wanted(made.servers, 6, 0, aof=True)
-        made.converge(allowed=["drops-last-replica", "moves-most-slots"])
+        done = made.converge(allowed=["drops-last-replica", "moves-most-slots"]).record.words
+        assert sum(step.startswith("repair: rewrite the append-only file") for step in done) == 3
         with redis.RedisCluster("127.0.0.1", made.ports[0]) as client:
             assert all(client.delete(key) for key in gone)
         pairs = {key: value for key, value in pairs.items() if key not in gone}

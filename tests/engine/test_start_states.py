@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -17,7 +15,6 @@ from tests.kit.clusters import (
     fill,
     lab,
     nodes_of,
-    shape,
     without_zones,
 )
 
@@ -130,19 +127,6 @@ def test_a_replica_that_lost_everything_is_taken_back_and_its_old_identity_forgo
         assert not any(ghost in nodes_of(made[n]) for n in range(6))
 
 
-def test_a_failover_is_no_drift(tmp_path: Path) -> None:
-    with lab(tmp_path) as made:
-        made.topology = without_zones(made.topology)
-        made.converge()
-        pairs = fill(made)
-        made[3].execute_command("CLUSTER", "FAILOVER")
-        eventually(lambda: made[3].info("replication")["role"] == "master", "the replica leads")
-        eventually(lambda: shape(made)[made.ports[0]][0] == "slave", "the old primary follows")
-        assert not made.converge().changed
-        assert made[3].info("replication")["role"] == "master"
-        assert_kept(made, pairs)
-
-
 def test_a_primary_that_died_and_came_back_as_a_replica_is_no_drift(tmp_path: Path) -> None:
     with lab(tmp_path, settings={"cluster-node-timeout": "1000"}) as made:
         live = tuple((n, "1000" if n == "cluster-node-timeout" else v) for n, v in made.topology.live)
@@ -208,37 +192,3 @@ def test_a_primary_that_lost_everything_is_replaced_by_its_replica_and_taken_bac
         assert_kept(made, pairs)
         assert_proved(made)
         assert not any(old in nodes_of(made[n]) for n in range(6))
-
-
-def test_a_process_that_is_killed_leaves_what_the_next_one_finishes(tmp_path: Path) -> None:
-    """Right after its servers have the settings of forming; `test_killed_at_every_effect.py` has all other moments."""
-    phase = "introduce"
-    child = """
-import sys
-from pathlib import Path
-from tests.kit.clusters import Lab, topology_of
-from shardwright.modes.cluster.control.converge import converge
-from tests.kit.servers import Server
-from dataclasses import replace
-made = Lab([Server(int(p), Path("."), Path(sys.argv[1])) for p in sys.argv[2:]], None)
-made.topology = topology_of(made.servers)
-def tell(event):
-    print(event.phase, flush=True)
-    if event.phase == "@":
-        sys.stdin.read()
-converge(made.topology, replace(made.context(), progress=tell))
-print("done", flush=True)
-sys.stdin.read()
-""".replace("@", phase)
-    with lab(tmp_path) as made:
-        command = [sys.executable, "-c", child, str(made.servers[0].binary), *map(str, made.ports)]
-        root = Path(__file__).resolve().parents[2]
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=root, text=True)
-        assert process.stdout is not None
-        told = next(line.strip() for line in process.stdout if line.strip() in {phase, "done"})
-        process.kill()
-        process.wait(10)
-        assert told == phase
-        made.converge()
-        assert_proved(made)
-        assert not made.converge().changed

@@ -1,6 +1,6 @@
 """Clients for write accounting in tests: one for a `FakeCluster`, one for real servers over any transport.
 
-The `Writer` and its `Account` are in `modes.replication.control.write_accounting`, because drills use them, too.
+The base of `Writer` and its `Account` are in `modes.replication.control.write_accounting`, because drills use them, too.
 """
 
 from __future__ import annotations
@@ -16,10 +16,26 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
-from shardwright.modes.replication.control.write_accounting import Account, Client, Indeterminate, Refused, Writer
+from shardwright.modes.replication.control import write_accounting
+from shardwright.modes.replication.control.write_accounting import Account, Client, Indeterminate, Refused
 from shardwright.ports import Transport
 
 __all__ = ["Account", "Client", "FakeClient", "Indeterminate", "Refused", "TransportClient", "Writer"]
+
+
+class Writer(write_accounting.Writer):
+    """A writer that reads its keys back itself."""
+
+    def check(self) -> Account:
+        """Fill in the lost writes, and check that no refused one exists. Call this when the cluster is healthy again.
+
+        Raises:
+            Refused: a key could not be read.
+        """
+        account = self.account
+        account.lost = tuple(k for k, value in account.acknowledged.items() if self._client.get(k) != value)
+        assert not [k for k in account.refused if self._client.get(k) is not None], "refused writes were stored"
+        return account
 
 
 class FakeClient:

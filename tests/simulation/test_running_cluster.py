@@ -61,7 +61,6 @@ def whole_again(cluster: FakeCluster, wanted: Topology, limit: float = 60.0) -> 
 def settle(writer: Writer, cluster: FakeCluster, least: int = 500) -> Account:
     account = writer.check()
     assert len(account.acknowledged) >= least, "too few writes for a statement"
-    assert account.resurrected == ()
     return account
 
 

@@ -45,6 +45,8 @@ from shardwright.ports import Addresses, Answer, Command, Reply, ReplyError, Uno
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.replies import printable
 
+WORKERS = 64
+"""Connections that one transport uses at the same time."""
 MOST_BYTES = 64 << 20
 """Default limit in bytes for one server's answer to one pipeline: ten times what a slot move lists at a time."""
 MOST_LANES = 16
@@ -89,7 +91,6 @@ class RespTransport:
         login: sent with AUTH; never logged. Should have a user name: an open server (without a password) rejects AUTH
             with a password alone, but accepts any password with a user name.
         connect: opens streams instead of TCP connections.
-        workers: maximum number of connections that are used at the same time.
         most_bytes: limit for one server's answer to one pipeline.
     """
 
@@ -99,7 +100,6 @@ class RespTransport:
         login: Login | None = None,
         *,
         connect: Connect | None = None,
-        workers: int = 64,
         most_bytes: int = MOST_BYTES,
     ) -> None:
         self._most_bytes = most_bytes
@@ -108,7 +108,7 @@ class RespTransport:
         self._connect = connect
         self._connections: dict[tuple[Seat, int], _Bounded] = {}
         self._addresses: dict[str, str] = {}
-        self._pool = ThreadPoolExecutor(max_workers=workers, thread_name_prefix="resp")
+        self._pool = ThreadPoolExecutor(max_workers=WORKERS, thread_name_prefix="resp")
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
         """See `ports.Transport.ask`."""

@@ -8,24 +8,21 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from contextlib import closing
-from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
 from shardwright.app.adopted_spec import AdoptedSpec, access_findings, adopted_engine
 from shardwright.app.environment import Environment
+from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Plan
+from shardwright.model.run import Command
 from shardwright.model.secret import Secret
 from shardwright.modes.replication.adopt_settings import adopted_settings
-from shardwright.modes.replication.control.password_rotation import Rotation
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import OWN_DEFAULTS
+from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec, Mode, Security, SentinelSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
 
@@ -59,13 +56,9 @@ def sentinel_spec(name: str, state: State, password: Secret | None) -> AdoptedSp
 
 def first_sentinel_plan(spec: ClusterSpec) -> Plan:
     """Return what an apply of `spec` would do. Asks the servers, and raises the errors of `Mode.preview_plan`."""
-    environment = Environment(Path(), spec)
-    connect = partial(RespTransport, environment.addresses)
-    with closing(connect(spec.security.login)) as transport:
-        rotation = Rotation(spec.security, transport, connect)
-        return environment.mode.preview_plan(
-            RunContext(transport, RealClock(), security=spec.security, rotation=rotation)
-        ).made
+    session = Session(Environment(Path(), spec), HostsPlatform(), Command.PLAN)
+    with session.context() as context:
+        return session.mode.preview_plan(context).made
 
 
 def _refuse(state: State) -> None:

@@ -15,8 +15,9 @@ from shardwright.app.session import Session
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
-from shardwright.model.wire import Answer, ReplyError, Silence
+from shardwright.model.wire import Answer, Silence, refusal_of
 from shardwright.report.reply_text import reply_text
+from shardwright.server.error_replies import RefusalReason, owner_of, reason_of
 
 PROGRAMS = ("valkey-cli", "redis-cli")
 REPLY_SECONDS = 60.0
@@ -112,8 +113,8 @@ def _lines(seat: Seat, ask: Callable[[str], str]) -> Iterable[list[str]]:
 
 def _moved_to(answer: Answer) -> str:
     """Return the address in a redirect; empty for other answers."""
-    said = answer[0] if not isinstance(answer, Silence) else None
-    return said.message.split()[-1] if isinstance(said, ReplyError) and said.message.startswith("MOVED ") else ""
+    said = refusal_of(answer)
+    return "{}:{}".format(*owner_of(said)) if reason_of(said) is RefusalReason.MOVED else ""
 
 
 def _run_prompt(session: Session, seat: Seat, commands: Iterable[Sequence[str]], say: Callable[[str], object]) -> int:

@@ -78,11 +78,13 @@ class Environment:
     def mode(self) -> Mode:
         """The deployment that the spec describes, in its mode."""
         seats = self.seats if self.seats is not None else SEATS[self.spec.platform](self.spec)
-        if self.spec.mode is spec_model.Mode.CLUSTER:
-            return ClusterMode.of(self.spec, seats)
-        from shardwright.modes.sentinel.mode import SentinelMode  # clusters don't need its imports
+        match self.spec.mode:
+            case spec_model.Mode.CLUSTER:
+                return ClusterMode.of(self.spec, seats)
+            case spec_model.Mode.SENTINEL:
+                from shardwright.modes.sentinel.mode import SentinelMode  # clusters don't need its imports
 
-        return SentinelMode.of(self.spec, seats)
+                return SentinelMode.of(self.spec, seats)
 
     @property
     def place(self) -> str:

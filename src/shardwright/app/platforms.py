@@ -1,6 +1,6 @@
 """`open_platform`: opens the platform that an environment names, for front ends that only work on the servers.
 
-No other module decides which platform to open. Hosts are reached over shardwright's own ssh connections, pods through
+Hosts are reached over shardwright's own ssh connections, pods through
 the API server.
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from typing import assert_never
 
 from shardwright.app.environment import Environment
 from shardwright.platforms.platform import Platform
@@ -39,16 +40,19 @@ def open_platform(
     Raises:
         ObservationError: the platform can't be reached.
     """
-    if not on_kubernetes(environment):
-        from shardwright.app.hosts_over_ssh import servers_platform  # pods don't need its imports
+    match environment.spec.platform:  # each case imports only its own platform, to save time
+        case spec_model.Platform.HOSTS:
+            from shardwright.app.hosts_over_ssh import servers_platform
 
-        with servers_platform(environment, lock=lock, restart=restart, checks_hosts=checks_hosts, say=say) as platform:
-            yield environment, platform
-        return
-    from shardwright.app.kubernetes_platform import open_pods  # most runs don't need its imports
+            with servers_platform(environment, lock=lock, restart=restart, checks_hosts=checks_hosts, say=say) as hosts:
+                yield environment, hosts
+        case spec_model.Platform.KUBERNETES:
+            from shardwright.app.kubernetes_platform import open_pods
 
-    with open_pods(environment, lock=lock, restart=restart, creates_pods=creates_pods, allowed=allowed) as pods:
-        yield pods
+            with open_pods(environment, lock=lock, restart=restart, creates_pods=creates_pods, allowed=allowed) as pods:
+                yield pods
+        case other:
+            assert_never(other)
 
 
 def on_kubernetes(environment: Environment) -> bool:

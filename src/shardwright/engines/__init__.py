@@ -16,12 +16,11 @@ from shardwright.engines.product import (
     Engine,
     Family,
     engine_of,
-    identify,
     identify_binary,
 )
 from shardwright.engines.quoting import quote, unquote
 from shardwright.engines.reserved_directives import OWNED, owner
-from shardwright.engines.settings import check_setting, config_line, directive_of, is_live, same
+from shardwright.engines.settings import check_setting, config_line, is_live, same
 from shardwright.engines.upgrade_paths import Blocked, blocked
 from shardwright.engines.values import same as same_value
 from shardwright.engines.version import Version, VersionRange
@@ -47,9 +46,7 @@ __all__ = [
     "check_password",
     "check_setting",
     "config_line",
-    "directive_of",
     "engine_of",
-    "identify",
     "identify_binary",
     "is_live",
     "is_placeholder",

@@ -36,21 +36,7 @@ def effect_of(name: str) -> Effect | None:
     return _judged().get(name.lower())
 
 
-def directives_with(effect: Effect) -> tuple[str, ...]:
-    """All directives with this effect."""
-    return tuple(name for name, kind in _judged().items() if kind is effect)
-
-
-def unjudged() -> frozenset[str]:
-    """Directives that were reviewed and need no check."""
-    return frozenset(name for names in _read()["unjudged"].values() for name in names)
-
-
 @cache
 def _judged() -> Mapping[str, Effect]:
-    return {name: Effect(kind) for kind, names in _read()["judged"].items() for name in names}
-
-
-@cache
-def _read() -> Mapping[str, Mapping[str, list[str]]]:
-    return tomllib.loads((files(__package__) / "data" / "effects.toml").read_text("utf-8"))
+    listed = tomllib.loads((files(__package__) / "data" / "effects.toml").read_text("utf-8"))
+    return {name: Effect(kind) for kind, names in listed["judged"].items() for name in names}

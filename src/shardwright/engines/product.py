@@ -198,21 +198,6 @@ def engine_of(name: str) -> Engine:
         raise SpecError([Problem("engine-unknown", "engine.product", repr(name), wanted)]) from None
 
 
-def identify(info: Mapping[str, str]) -> tuple[str, Version]:
-    """Product and version of a running server, from the fields of `INFO server`.
-
-    Valkey also reports a `redis_version`, for old clients. A server is Redis only if it has no `valkey_version`.
-
-    Raises:
-        ObservationError: ``engine-unrecognised``.
-    """
-    for product in ("valkey", "redis"):
-        if text := info.get(f"{product}_version"):
-            return product, Version.parse(text)
-    found = ", ".join(sorted(info)[:8]) or "no fields"
-    raise ObservationError("engine-unrecognised", f"INFO server has no redis_version or valkey_version ({found})")
-
-
 def identify_binary(output: str) -> tuple[str, Version]:
     """Product and version of a binary, from its `--version` output. Its file name proves nothing.
 

@@ -12,7 +12,7 @@ import difflib
 import re
 
 from shardwright.engines import reserved_directives, values
-from shardwright.engines.directives import Directive, Table, tables, tables_in
+from shardwright.engines.directives import Table, tables, tables_in
 from shardwright.engines.product import Engine
 from shardwright.engines.quoting import quote
 from shardwright.engines.version import Version, VersionRange
@@ -115,8 +115,3 @@ def _elsewhere(engine: Engine, table: Table, holders: list[Table]) -> str:
 
 def _problem(code: str, path: str, found: str, wanted: str, hint: str = "") -> Problem:
     return Problem(code, path, found, wanted, hint)
-
-
-def directive_of(engine: Engine, version: Version | VersionRange, name: str) -> Directive | None:
-    """The directive as the newest version in the range knows it; None if it is unknown."""
-    return tables_in(engine.product, version)[-1].get(name)

@@ -55,10 +55,7 @@ class Configure:
 
 @dataclass(frozen=True, slots=True)
 class SetEpoch:
-    """Set the config epoch of a node that knows no other nodes.
-
-    If the node is empty, this first finishes an interrupted `Reset`: old keys leave its append-only file.
-    """
+    """Set the config epoch of a node that knows no other nodes."""
 
     node: Seat
     epoch: int
@@ -215,6 +212,16 @@ class Reset:
 
 
 @dataclass(frozen=True, slots=True)
+class RewriteAof:
+    """Rewrite the append-only file of an empty node, which still has the keys from before a `Reset`."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"rewrite the append-only file of {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
 class Restart:
     """Restart `node` through its service manager. `why` is the reason in words.
 
@@ -246,6 +253,7 @@ Step = (
     | FinishSlot
     | MigrateSlots
     | Reset
+    | RewriteAof
     | Restart
     | AdmitPassword
     | UsePassword

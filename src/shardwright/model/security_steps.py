@@ -70,11 +70,15 @@ class RetirePassword:
 
 @dataclass(frozen=True, slots=True)
 class ChangeTls:
-    """Change the ports that `node` listens on, or what it encrypts: `what` in words, `settings` as (name, value)."""
+    """Change the ports that `node` listens on, or what it encrypts: `what` in words, `settings` as (name, value).
+
+    `temporary`: the step puts the old values back after a moment.
+    """
 
     node: Seat
     what: str
     settings: tuple[tuple[str, str], ...]
+    temporary: bool = False
 
     def __str__(self) -> str:
         return f"{self.what} on {self.node}"

@@ -45,3 +45,10 @@ class Silence:
 Command = tuple[str | bytes | int | Secret, ...]
 Reply = bytes | int | list["Reply"] | ReplyError | None
 Answer = Sequence[Reply] | Silence
+
+
+def refusal_of(answer: Answer) -> str:
+    """Why a server did not carry out the first command, in its own words; empty if it did."""
+    if isinstance(answer, Silence):
+        return answer.detail
+    return answer[0].message if isinstance(answer[0], ReplyError) else ""

@@ -1,5 +1,7 @@
 """Finds out why a server refused a command. No other module reads the servers' English texts. Pure.
 
+Only the logs are read elsewhere: `platforms/hosts/scripts/services.sh` picks the line that says why a start failed.
+
 The first word of a reply is its error code. If the code says enough, the text is ignored. Most errors of CLUSTER
 commands have the code ERR, so their texts are listed here. Redis 7.0.15 and 8.0.2 and Valkey 8.1.1 and 9.1.2 use the
 same texts. `tests/contract/test_error_replies.py` provokes each of them on real servers of all four versions.
@@ -111,6 +113,11 @@ def reason_of(message: str) -> RefusalReason:
     reasons = [reason for start, reason in _BY_TEXT if text.startswith(start)]
     reasons += [reason for words, reason in _INSIDE if words in text]
     return next(iter(reasons), RefusalReason.OTHER)
+
+
+def lacks_right(message: str) -> bool:
+    """Return whether the login worked, but its user may not run the command. `message` may quote the reply."""
+    return "NOPERM" in message
 
 
 def owner_of(message: str) -> tuple[str, int]:

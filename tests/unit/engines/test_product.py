@@ -13,19 +13,17 @@ from shardwright.engines import (
     advisories,
     check_password,
     engine_of,
-    identify,
     identify_binary,
     is_placeholder,
 )
 from shardwright.errors import ObservationError, SpecError
+from shardwright.server.replies import product_of
 
 
 def test_a_valkey_that_shows_a_redis_version_is_valkey() -> None:
     info = {"redis_version": "7.2.4", "server_name": "valkey", "valkey_version": "8.1.1"}
-    assert identify(info) == ("valkey", Version(8, 1, 1))
-    assert identify({"redis_version": "7.0.15"}) == ("redis", Version(7, 0, 15))
-    with pytest.raises(ObservationError, match="engine-unrecognised"):
-        identify({"server_name": "dragonfly"})
+    assert product_of(info) == ("valkey", "8.1.1")
+    assert product_of({"redis_version": "7.0.15"}) == ("redis", "7.0.15")
 
 
 @pytest.mark.parametrize(

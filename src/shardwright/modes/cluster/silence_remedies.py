@@ -9,6 +9,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
+from shardwright.server.error_replies import lacks_right
 
 _WAYS = {
     "unauthorised": "give the password that the servers have; to change it:  shardwright explain rotating",
@@ -34,7 +35,7 @@ def remedies(silences: Iterable[Silence | None]) -> str:
 
 def lacking_rights(silences: Mapping[Seat, Silence]) -> ObservationError | None:
     """The error if all these servers are silent because shardwright's user may not run a command; else None."""
-    denied = {seat: silence.detail for seat, silence in sorted(silences.items()) if "NOPERM" in silence.detail}
+    denied = {seat: silence.detail for seat, silence in sorted(silences.items()) if lacks_right(silence.detail)}
     if not denied or len(denied) < len(silences):
         return None
     first, words = next(iter(denied.items()))

@@ -175,7 +175,7 @@ def _one_first(
 
 def _renewing(changes: Sequence[Change]) -> Iterator[Phase]:
     """Close all cluster bus links. The servers reconnect at once and learn each other's new ports that way."""
-    if steps := tuple(ChangeTls(c.seat, RENEW, ((LINKS, CLOSING),)) for c in changes if c.bus_port):
+    if steps := tuple(ChangeTls(c.seat, RENEW, ((LINKS, CLOSING),), temporary=True) for c in changes if c.bus_port):
         yield Phase(RENEW, steps, Until.LINKED, LINKS_LIMIT)
 
 

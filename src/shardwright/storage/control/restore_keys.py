@@ -21,6 +21,7 @@ from shardwright.model.slots import SlotSet, slot_of
 from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.ports import Transport
 from shardwright.server.commands import as_owner_of, packed_restores, restore_key
+from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.replies import printable
 from shardwright.storage.control.ask_servers import ask
 from shardwright.storage.control.snapshot_keys import NEVER, Row, read_keys
@@ -138,8 +139,7 @@ class StreamKeyWriter(KeyWriter):
         for (key, _, value), reply in zip(self._sent, replies, strict=False):
             if reply == b"+OK":
                 self._sample(self._database, key, value)
-            elif not reply.startswith(b"-BUSYKEY"):
-                said = printable(reply[1:].decode("utf-8", "replace"))
+            elif reason_of(said := printable(reply[1:].decode("utf-8", "replace"))) is not RefusalReason.KEY_EXISTS:
                 raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
         self._sent = ()
 

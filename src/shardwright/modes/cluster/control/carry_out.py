@@ -6,9 +6,9 @@ anything is repeated.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from shardwright.model.plan import Configure, Meet, Phase, Reset, Restart, SetEpoch, Step
+from shardwright.model.plan import Configure, Meet, Phase, PhaseKind, Reset, Restart, RewriteAof, SetEpoch, Step
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
@@ -22,7 +22,7 @@ from shardwright.modes.cluster.control.wait import PhaseWait
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.restart import restart, restart_error
-from shardwright.modes.replication.control.save_files import drop_old_aofs, rewrite_aofs
+from shardwright.modes.replication.control.save_files import rewrite_aofs, with_old_aofs
 from shardwright.modes.run_context import RunContext
 from shardwright.server.error_replies import RefusalReason
 
@@ -142,10 +142,14 @@ class PhaseRunner:
         return waited.state
 
     def _drop_old_aofs(self, phase: Phase, nodes: list[Seat]) -> None:
-        """Delete old append-only files of these nodes, which are empty, before they get keys."""
-        if nodes and (failed := drop_old_aofs(nodes, phase, self.context)):
-            steps = {step.node: step for step in phase.steps if isinstance(step, Reset | SetEpoch)}
-            raise refused_error(phase, [Refusal(steps[node], why) for node, why in failed.items()])
+        """A repair: delete old append-only files of these nodes, which are empty, before they get keys."""
+        old = with_old_aofs(nodes, self.context.transport) if nodes else []
+        if not old:
+            return
+        repair = replace(phase, name="rewrite", steps=tuple(map(RewriteAof, old)), kind=PhaseKind.REPAIR)
+        self.context.record.extend([repair])
+        if failed := rewrite_aofs(old, repair, self.context):
+            raise refused_error(phase, [Refusal(RewriteAof(node), why) for node, why in failed.items()])
 
     def _tell(self, phase: Phase, moment: Moment, detail: str = "") -> None:
         self.context.progress(ProgressEvent(moment, phase.name, detail))

@@ -14,11 +14,11 @@ from shardwright.model.plan import Phase
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
-from shardwright.model.wire import Silence
+from shardwright.model.wire import Silence, refusal_of
 from shardwright.model.wording import count
 from shardwright.modes.replication.served_certificates import LIMIT, LIMIT_PODS, findings, load_phases, outdated
 from shardwright.modes.replication.tls_settings import required_settings, setting_findings
-from shardwright.ports import Answer, Clock, ReplyError, Transport
+from shardwright.ports import Clock, Transport
 from shardwright.server.certificates import current_time
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
 from shardwright.server.replies import parse_settings
@@ -88,7 +88,7 @@ class CertificateRenewal:
         required = required_settings(self.tls)
         asked = dict.fromkeys(seats, (("CONFIG", "GET", "cluster-enabled", *required),))
         answers = self.transport.ask(asked, timeout=TIMEOUT)
-        heard = {seat: one[0] for seat, one in answers.items() if not isinstance(one, Silence) and not _refusal(one)}
+        heard = {seat: one[0] for seat, one in answers.items() if not isinstance(one, Silence) and not refusal_of(one)}
         return setting_findings(required, {seat: parse_settings(reply) for seat, reply in heard.items()})
 
     def _load_until_served(self, phase: Phase, progress: Progress) -> tuple[Sequence[Seat], str]:
@@ -113,13 +113,7 @@ class CertificateRenewal:
         batches = {
             seat: (load_certificate(answer[0]),)
             for seat, answer in files.items()
-            if not isinstance(answer, Silence) and not _refusal(answer)
+            if not isinstance(answer, Silence) and not refusal_of(answer)
         }
         answers = {**files, **self.transport.ask(batches, timeout=TIMEOUT)}
-        return next((f"({words})" for answer in answers.values() if (words := _refusal(answer))), "")
-
-
-def _refusal(answer: Answer) -> str:
-    if isinstance(answer, Silence):
-        return answer.detail
-    return answer[0].message if isinstance(answer[0], ReplyError) else ""
+        return next((f"({words})" for answer in answers.values() if (words := refusal_of(answer))), "")

@@ -30,6 +30,7 @@ from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.replication.password_phases import admit_phase, limit_phase, retire_phase, set_phases, use_phase
 from shardwright.ports import Answer, Command, Reply, ReplyError, Transport
+from shardwright.server.error_replies import lacks_right
 from shardwright.server.logins import (
     ASKED,
     admit_commands,
@@ -344,7 +345,7 @@ def _named(security: Security) -> tuple[str, ...]:
 def _may_not(answer: Answer) -> bool:
     """Whether the server rejected the command because the user lacks the right."""
     replies = [] if isinstance(answer, Silence) else answer
-    return any(isinstance(reply, ReplyError) and reply.message.startswith("NOPERM") for reply in replies)
+    return any(isinstance(reply, ReplyError) and lacks_right(reply.message) for reply in replies)
 
 
 def _again(phase: Phase, standings: Mapping[Seat, AuthState]) -> Phase | None:

@@ -94,17 +94,17 @@ def rewrite_aofs(nodes: Sequence[Seat], phase: Phase, context: WaitContext) -> d
     return _save(_AOF, nodes, phase, context)
 
 
-def drop_old_aofs(nodes: Sequence[Seat], phase: Phase, context: WaitContext) -> dict[Seat, str]:
-    """Rewrite the append-only files of `nodes`, which are empty servers, if the files still contain old keys.
+def with_old_aofs(nodes: Sequence[Seat], transport: Transport) -> list[Seat]:
+    """Those of `nodes`, which are empty servers, whose append-only files still contain old keys.
 
     A reset clears the memory of a replica but not that file, so the next start would bring the old keys back. Valkey
-    9.1 does not even start if the node got slots since. Returns the servers that failed, and why.
+    9.1 does not even start if the node got slots since.
     """
-    answers = context.transport.ask(dict.fromkeys(nodes, (("INFO", "persistence"),)), timeout=TIMEOUT)
+    answers = transport.ask(dict.fromkeys(nodes, (("INFO", "persistence"),)), timeout=TIMEOUT)
     told = {
         seat: parse_fields(text_of(answer[0])) for seat, answer in answers.items() if not isinstance(answer, Silence)
     }
-    return rewrite_aofs([seat for seat in nodes if _has_old_aof(told.get(seat, {}))], phase, context)
+    return [seat for seat in nodes if _has_old_aof(told.get(seat, {}))]
 
 
 def _has_old_aof(seen: Mapping[str, str]) -> bool:

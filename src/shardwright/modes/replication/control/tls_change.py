@@ -15,13 +15,12 @@ from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import ChangeTls
-from shardwright.model.wire import Silence
+from shardwright.model.wire import Silence, refusal_of
 from shardwright.model.wording import count
 from shardwright.modes.replication.tls_phases import (
     ANNOUNCED,
     CLOSING,
     LINKS,
-    RENEW,
     SET_LIVE,
     Change,
     port_hazards,
@@ -125,21 +124,27 @@ class TlsChange:
     def _send(self, phase: Phase) -> dict[Seat, str]:
         """Send the steps to all servers at the same moment. Returns the error message of each server that refused."""
         steps = [step for step in phase.steps if isinstance(step, ChangeTls)]
-        before = self._read(LINKS, steps) if phase.name == RENEW else {}
+        before = self._read([step for step in steps if step.temporary])
         try:
             return self._set({step.node: step.settings for step in steps})
         finally:
             if before:
                 self.clock.sleep(CLOSED)
-                self._set({seat: ((LINKS, value),) for seat, value in before.items()})
+                self._set(before)
 
     def _set(self, settings: Mapping[Seat, Collection[tuple[str, str]]]) -> dict[Seat, str]:
         answers = self.transport.ask({seat: _commands(pairs) for seat, pairs in settings.items()}, timeout=TIMEOUT)
-        return {seat: words for seat, answer in answers.items() if (words := _refusal(answer))}
+        return {seat: words for seat, answer in answers.items() if (words := refusal_of(answer))}
 
-    def _read(self, name: str, steps: Iterable[ChangeTls]) -> dict[Seat, str]:
-        answers = self.transport.ask({s.node: (("CONFIG", "GET", name),) for s in steps}, timeout=TIMEOUT)
-        return {e: parse_settings(a[0]).get(name, "0") for e, a in answers.items() if not isinstance(a, Silence)}
+    def _read(self, steps: Collection[ChangeTls]) -> dict[Seat, Collection[tuple[str, str]]]:
+        """The current values of the settings that these steps change."""
+        asked = {step.node: (("CONFIG", "GET", *dict(step.settings)),) for step in steps}
+        answers = self.transport.ask(asked, timeout=TIMEOUT) if asked else {}
+        return {
+            seat: parse_settings(answer[0]).items()
+            for seat, answer in answers.items()
+            if not isinstance(answer, Silence)
+        }
 
     def _await(self, phase: Phase) -> dict[Seat, str]:
         """Wait until the phase is done. After its time limit, returns what is missing on each server."""
@@ -172,18 +177,12 @@ def _commands(settings: Collection[tuple[str, str]]) -> tuple[Command, ...]:
     return (config_set_all(settings), *([config_set(ANNOUNCED, "0")] if announces else []))
 
 
-def _refusal(answer: Answer) -> str:
-    if isinstance(answer, Silence):
-        return answer.detail
-    return answer[0].message if isinstance(answer[0], ReplyError) else ""
-
-
 def _unlinked(answer: Answer, ports: Collection[str]) -> str:
     """The first broken link of a server, as text; empty if all links work.
 
     Its primary must be reached at one of `ports`.
     """
-    if refused := _refusal(answer):
+    if refused := refusal_of(answer):
         return refused
     assert not isinstance(answer, Silence)
     told = parse_fields(text_of(answer[0]))

@@ -1,4 +1,4 @@
-"""Counts the results of writes, and checks at the end that the cluster has every acknowledged one.
+"""Counts the results of writes, so that a drill can check that every acknowledged one is there.
 
 A write is acknowledged (it must be there at the end), refused (it must not be there), or indeterminate (it may be
 there: the connection broke, or no answer came). The clients never retry a write, because that would hide failures.
@@ -50,7 +50,7 @@ class Client(Protocol):
 
 @dataclass
 class Account:
-    """The results of a writer: its values by key. `Writer.check` fills in `lost` and `resurrected`.
+    """The results of a writer: its values by key. Whoever reads the keys back fills in `lost`.
 
     A gap is the time in seconds between two acknowledged writes, or two answered reads, measured from start to start.
     """
@@ -60,7 +60,6 @@ class Account:
     indeterminate: dict[str, str] = field(default_factory=dict)
     times: dict[str, float] = field(default_factory=dict)
     lost: tuple[str, ...] = ()
-    resurrected: tuple[str, ...] = ()
     longest_gap: float = 0.0
     longest_read_gap: float = 0.0
 
@@ -105,7 +104,7 @@ class Writer:
         self.last = now
 
     def read(self, now: float) -> None:
-        """Read the newest key, only to measure the gaps. `check` compares the values at the end."""
+        """Read the newest key, only to measure the gaps."""
         try:
             self._client.get(f"{self._name}:{self._number}")
         except Refused:
@@ -113,17 +112,6 @@ class Writer:
         if self._last_read is not None:
             self.account.longest_read_gap = max(self.account.longest_read_gap, now - self._last_read)
         self._last_read = now
-
-    def check(self) -> Account:
-        """Read all keys back. Call this when the cluster is healthy again.
-
-        Raises:
-            Refused: a key could not be read.
-        """
-        account = self.account
-        account.lost = tuple(k for k, value in account.acknowledged.items() if self._client.get(k) != value)
-        account.resurrected = tuple(k for k in account.refused if self._client.get(k) is not None)
-        return account
 
 
 class MemberClient:
