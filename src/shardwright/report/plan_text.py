@@ -153,7 +153,9 @@ def _kind(step: Step) -> str:
         "CloseSlot": "close a slot",
         "FinishSlot": "finish moving a slot",
         "MigrateSlots": "move slots",
+        "RestoreSlots": "restore keys",
         "Reset": "reset",
+        "RewriteAof": "rewrite the append-only file",
         "Restart": "restart",
         "SetUsers": "set users",
         "LimitUsers": "limit users",
@@ -164,4 +166,7 @@ def _kind(step: Step) -> str:
         "Monitor": "watch the primary",
         "ForgetLost": "forget lost ones",
         "TellPassword": "use the new password",
+        "StopMonitoring": "stop watching",
+        "Promote": "make the primary",
+        "Detach": "detach",
     }[type(step).__name__]
