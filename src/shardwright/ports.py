@@ -34,6 +34,7 @@ __all__ = [
     "Transport",
     "Unordered",
     "Unreachable",
+    "Upload",
 ]
 
 
@@ -155,6 +156,17 @@ class Shell(Protocol):
 
         The script runs from a private directory, which is its `$1` and is removed at the end. If it does not arrive
         whole, it is not run. For arguments and errors, see `read`.
+        """
+        ...
+
+
+class Upload(Protocol):
+    """Streams a file to a host."""
+
+    def __call__(self, host: HostSpec, script: str, parts: Iterable[bytes], *, seconds: float) -> Output:
+        """Run a script without secrets, with `parts` as its input. `seconds` is the limit for each part.
+
+        The script can't tell whether its input is complete. For errors, see `Shell.read`.
         """
         ...
 

@@ -80,6 +80,7 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     assert site.untouched()
     said = succeed(site, "restore . --from sets")
     assert f"600 keys of {good.name} are restored" in said
+    assert [h for h in hosts if "cmdstat_restore" in client(h.address, 6379).info("commandstats")] == []
     assert TOOK.search(said)
     assert_back(hosts[0], 6, KEYS)
     assert site.run().changed_nothing

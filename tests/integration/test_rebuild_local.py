@@ -98,11 +98,11 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
 
 
 def killed_pyinfra(
-    local: Local, number: str, moment: str, victim: str, words: list[str]
+    local: Local, number: str, moment: str, victim: str, words: list[str], **variables: str
 ) -> subprocess.CompletedProcess[str]:
     """See `tests.kit.killed_backup`."""
     line = [sys.executable, "-m", "tests.kit.killed_backup", number, moment, victim, "pyinfra", *words]
-    environ = {**local.environ(), "PYTHONPATH": str(ROOT)}
+    environ = {**local.environ(), "PYTHONPATH": str(ROOT), **variables}
     done = subprocess.run(line, cwd=local.directory, env=environ, input="", capture_output=True, text=True, check=False)
     print(done.returncode, done.stdout.partition("\n")[0], flush=True)
     return done
@@ -146,15 +146,19 @@ def test_the_roles_bring_sentinels_back_with_all_databases(tmp_path: Path) -> No
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("victim", ["tool", "server"])
 def test_a_kill_at_each_effect_of_a_restore_serves_no_half(tmp_path: Path, victim: str) -> None:
-    """Each run starts from what the last one left. Once the note is deleted, no run repeats an effect."""
+    """Each run starts from what the last one left. Once the note is deleted, no run repeats an effect.
+
+    Keys are copied, because the backup has more shards than the new cluster has servers.
+    """
     with claimed(tmp_path) as local:
-        del local.ports[3:]
-        local.write(local.spec("settings: {repl-diskless-sync-delay: 0}").replace("replicas: 1", "replicas: 0"))
+        del local.ports[4:]
+        local.write(local.spec().replace("replicas: 1", "replicas: 0").replace("shards: 3", "shards: 4"))
         assert local.run().proved
         fill_in(local)
         assert local.shardwright("backup", ".", "--to", "sets").code == 0
-        held = {port: client("127.0.0.1", port).dbsize() for port in local.ports}
         lose_all_hosts(local)
+        del local.ports[3:]
+        local.write(local.spec().replace("replicas: 1", "replicas: 0"))
         words = local.words("restore", "--data", "from_backup=sets", "--data", f"server={bundled_binary()}")[1:]
         opening = 0
         with clients_at_the_door(local.ports) as entered:
@@ -168,6 +172,7 @@ def test_a_kill_at_each_effect_of_a_restore_serves_no_half(tmp_path: Path, victi
                 assert opening or not entered, done.stdout
         assert opening, done.stderr
         assert done.returncode == 0 or ("[restore-not-empty]" in done.stderr and local.run().proved), done.stderr
+        held = {port: client("127.0.0.1", port).dbsize() for port in local.ports}
         assert {(port, keys) for port, keys in entered if keys < held[port]} == set()
         with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as cluster:
             assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]

@@ -1,29 +1,34 @@
 """The use case `rebuild`: a deploy to hosts that have lost everything, with the data of a backup.
 
-First, it forms the cluster with a password that no client has, and restores the backup. Only when the data is complete,
-an ordinary deploy lets clients in. If the run is killed, the hosts show where it was: see `server.restore_access`.
+First, it forms the cluster with a password that no client has, and restores the backup: by `app.seed_boot` if
+it can, otherwise by `app.restore`. Only when the data is complete, an ordinary deploy lets clients in. If the run is
+killed, the hosts show where it was: see `server.restore_access`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from shardwright.app.data_access import unfinished_restore
 from shardwright.app.environment import Environment
 from shardwright.app.restore import omissions, open_backup, plan_restore, write_backup
+from shardwright.app.seed_boot import SeedBoot, obstacle, way
 from shardwright.app.session import Options, Session
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.control.seed_files import SeedFiles
 from shardwright.platforms.hosts.data_directories import instances_with_data
 from shardwright.ports import Transport
 from shardwright.server import restore_access
@@ -61,6 +66,11 @@ class Rebuild:
         """The environment during the restore, while clients can't log in."""
         spec = self.environment.spec
         return replace(self.environment, spec=replace(spec, security=restore_access.closed(spec.security, spec.name)))
+
+    @property
+    def way(self) -> str:
+        """How the backup will be restored, as far as that is known before the servers run."""
+        return way(obstacle(self.environment, self.source))
 
     @property
     def opening(self) -> Environment:
@@ -135,10 +145,10 @@ def is_restored(session: Session, transport: Transport) -> bool:
     return all(load.keys for load in loads.values())
 
 
-def fill(session: Session, rebuild: Rebuild) -> None:
+def fill(session: Session, rebuild: Rebuild, files: SeedFiles | None = None) -> None:
     """Form the cluster without clients, and restore the backup into it, unless an earlier run has completed that.
 
-    The run must hold the cluster's lock.
+    The run must hold the cluster's lock. `files` are those of the hosts; None for pods.
 
     Raises:
         ShardwrightError: the cluster can't be formed, or the restore failed. Clients stay out.
@@ -147,22 +157,35 @@ def fill(session: Session, rebuild: Rebuild) -> None:
     text = "an earlier run has restored the data"
     with session.progress() as progress, session.context(progress) as context:
         session.find_servers(progress)
-        if not _accepts(context.transport, session.mode.servers.nodes, spec.security.login):  # else clients may write
-            rebuild.steps = _form(session, context)
-            if not is_restored(session, context.transport):
-                plan = plan_restore(session, backup, context.transport, closed=True)
-                write_backup(session, context, rebuild.source, plan, session.options.server)
-                rebuild.steps = (*rebuild.steps, *map(str, plan.steps))
-                keys = count(backup.keys, "key")
-                text = f"{keys} of {backup.name} are restored; writes after {backup.made} are missing"
+        opened = _accepts(context.transport, session.mode.servers.nodes, spec.security.login)  # clients may write
+        if not opened and _restore(session, context, rebuild, files):
+            text = f"{count(backup.keys, 'key')} of {backup.name} are restored; writes after {backup.made} are missing"
     rebuild.findings = (Finding("restored", Severity.INFO, spec.name, text), *omissions(rebuild.source, spec))
     rebuild.complete = True
 
 
-def _form(session: Session, context: RunContext) -> tuple[str, ...]:
+def _restore(session: Session, context: RunContext, rebuild: Rebuild, files: SeedFiles | None) -> bool:
+    """Restore by a seed boot, or else copy the keys. Return False if an earlier run has restored everything."""
+    source, form = rebuild.source, partial(_form, session)
+    why = SeedBoot(session, context, source, files, form).run() if files else obstacle(rebuild.environment, source)
+    copied: Iterable[object] = ()
+    if why:
+        form(context)
+        if is_restored(session, context.transport):
+            rebuild.steps = context.record.words
+            return False
+        context.progress(ProgressEvent(Moment.STARTED, "restore", way(why)))
+        plan = plan_restore(session, source.backup, context.transport, closed=True)
+        write_backup(session, context, source, plan, session.options.server)
+        copied = plan.steps
+    rebuild.steps = (*context.record.words, *map(str, copied))
+    context.progress(ProgressEvent(Moment.FINISHED, "restore"))
+    return True
+
+
+def _form(session: Session, context: RunContext) -> None:
     formed = session.mode.deploy(context, extra_findings=(), saved_plan=None)
     faults = (f for f in formed.report.findings if f.severity is Severity.ERROR)
     if fault := next((f for f in faults if f.code != "functions-differ"), None):  # a killed restore leaves that
         hint = fault.hint or f"see its state: shardwright status {ENVIRONMENT}"
         raise ApplyError("restore-not-formed", f"the cluster is not healthy: {fault.message}", hint=hint)
-    return formed.steps

@@ -23,7 +23,7 @@ from shardwright.model.auth_state import DEFAULT
 from shardwright.model.backup import BackupSet, LoadFunctions, RestoreShard, SaveSnapshot, ShardSnapshot
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Phase, Until
+from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -112,6 +112,21 @@ def require_memory(
     adds: bool = False,
 ) -> None:
     """Raise ``hazard-not-allowed`` if the data may not fit. See `memory_hazards`."""
+    hazards = lacking_memory(session, snapshots, shards, transport, here=available_memory(), adds=adds)
+    if refusal := missing_consent(hazards, session.options.allow, "the restore"):
+        raise refusal
+
+
+def lacking_memory(
+    session: Session,
+    snapshots: Sequence[ShardSnapshot],
+    shards: Sequence[ShardState],
+    transport: Transport,
+    *,
+    here: int,
+    adds: bool = False,
+) -> tuple[Hazard, ...]:
+    """Return the `memory_hazards` of the servers as they are now."""
     infos = {seat: read_info(transport, seat) for seat in members(shards)}
     loads = {seat: ServerLoad.of(info) for seat, info in infos.items()}
     free, pods = free_memory(session, loads), session.environment.spec.kubernetes
@@ -119,9 +134,7 @@ def require_memory(
         seat: Room(loads[seat].memory, number(info, "maxmemory"), seat.name if pods else seat.host, free.get(seat))
         for seat, info in infos.items()
     }
-    hazards = tuple(memory_hazards(snapshots, shards, rooms, available_memory(), adds=adds))
-    if refusal := missing_consent(hazards, session.options.allow, "the restore"):
-        raise refusal
+    return tuple(memory_hazards(snapshots, shards, rooms, here, adds=adds))
 
 
 def restore(session: Session, source: SetReader, server: Path | None = None) -> RestorePlan:

@@ -62,7 +62,7 @@ def _rebuild_pods(environment: str, given: Mapping[str, str], options: Options, 
     loaded = read_environment(find_file(environment))
     rebuild = prepare(loaded, Path(given["from_backup"]), options)
     if dry:
-        click.echo(f"would restore {rebuild.source.folder}: {rebuild.source.backup}")
+        click.echo(f"would restore {rebuild.source.folder}: {rebuild.source.backup}; {rebuild.way}")
         sys.exit(0)
     done = rebuild_pods(rebuild, options, lambda: closing(terminal.progress_to(sys.stderr)))
     show(done, options.reports, as_json=False)

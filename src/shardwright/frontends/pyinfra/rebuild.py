@@ -10,6 +10,8 @@ from shardwright.app.rebuild_pods import fill_pods
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, preview_errors, succeed
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
+from shardwright.frontends.pyinfra.shell import PyinfraShell
+from shardwright.platforms.hosts.control.seed_files import SeedFiles
 
 
 @operation()
@@ -41,13 +43,14 @@ def fill() -> Commands:
         return
     assert run.rebuild is not None
     if not state.is_executing:
-        host.log(f"would restore {run.rebuild.source.folder}")
+        host.log(f"would restore {run.rebuild.source.folder}; {run.rebuild.way}")
         return
     try:
         if not run.hosts:
             fill_pods(run.rebuild, run.options, run.session.progress)
         elif not run.rebuild.complete:
-            rebuilding.fill(run.session, run.rebuild)
+            files = SeedFiles(run.access, [*run.hosts.values()], PyinfraShell(state).upload)
+            rebuilding.fill(run.session, run.rebuild, files)
         run.use(run.rebuild.opening)
     except ShardwrightError as error:
         run.error = error

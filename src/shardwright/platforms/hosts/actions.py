@@ -94,6 +94,14 @@ class Remove:
     words: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class Seed:
+    """Call a function of `seed.sh`, which prepares a server for a snapshot. `size`: the bytes that it reads."""
+
+    words: tuple[str, ...]
+    size: int = 0
+
+
 Action = (
     InstallPackages
     | InstallBundle
@@ -109,6 +117,7 @@ Action = (
     | AcceptMove
     | ReloadManager
     | Remove
+    | Seed
     | Directory
     | File
     | Mount

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from shardwright.errors import ApplyError
-from shardwright.platforms.hosts.actions import InstallBundle, InstallPackages, RestartInstances, StartInstances
+from shardwright.platforms.hosts.actions import InstallBundle, InstallPackages, RestartInstances, Seed, StartInstances
 from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.change_script import START_SECONDS
 from shardwright.platforms.hosts.changes import Change, Stage, engine_fits
@@ -24,6 +24,8 @@ BATCH_SECONDS = 120
 INSTALL_SECONDS = 900
 STOP_SECONDS = 1000
 """systemd gives a server 15 minutes to save its last snapshot."""
+SLOWEST_DISK = 5e6
+"""Bytes per second."""
 SHOWN = 3
 FORESEEN = frozenset({Stage.OWNERSHIP, Stage.FILES, Stage.KERNEL, Stage.SERVICES, Stage.IDENTITIES})
 """Stages after which the host is not inspected again, because no later stage depends on their result."""
@@ -41,6 +43,7 @@ def batch_timeout(found: Sequence[Change], wait: int) -> float:
     stops = any(c.stage is Removal.SERVICES for c in found)
     limit = BATCH_SECONDS + START_SECONDS * starts
     limit += INSTALL_SECONDS + wait if installs else 0
+    limit += int(sum(c.action.size for c in found if isinstance(c.action, Seed)) / SLOWEST_DISK)
     return limit + (STOP_SECONDS if stops else 0)
 
 

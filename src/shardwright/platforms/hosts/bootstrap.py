@@ -41,6 +41,9 @@ fi
 READ = AS_ROOT + "exec $root sh -c 'eval \"$(cat)\"'"
 """The script is not an argument of sudo, because sudo logs its arguments on the host."""
 
+UPLOAD = AS_ROOT + 'exec $root sh -c "$2"'
+"""The script is an argument here, because stdin carries a file."""
+
 CHANGE = (
     AS_ROOT
     + """

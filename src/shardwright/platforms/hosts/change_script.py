@@ -25,6 +25,7 @@ from shardwright.platforms.hosts.actions import (
     Remove,
     RemovePolicy,
     RestartInstances,
+    Seed,
     StartInstances,
 )
 from shardwright.platforms.hosts.blueprint import (
@@ -42,6 +43,7 @@ from shardwright.platforms.hosts.nodes_conf import CopyNodeLists, RestoreIdentit
 from shardwright.platforms.hosts.parse_host_state import parse
 from shardwright.platforms.hosts.service_commands import data_pattern, log_pattern, restart_calls
 from shardwright.platforms.hosts.state import HostState
+from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
 START_SECONDS = 120
@@ -90,7 +92,14 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     removes = any(isinstance(c.action, Remove) for c in changes)
     names = _LIBRARY + (("remove.sh", "prune.sh") if removes else ())
     library = [script_text(name) for name in names]
+    library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, tail])
+
+
+def seed_library(blueprint: Blueprint) -> str:
+    """The shell functions of `Seed`."""
+    user = shlex.quote(blueprint.user.name if blueprint.user else "")
+    return f"user={user}\n{render('sh/as_user.sh.j2', {})}\n{script_text('seed.sh')}"
 
 
 def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, errors: Iterable[str]) -> BatchResult:
@@ -170,7 +179,7 @@ class _Writer:
                 return self._packages(number, packages, suite or "", versions or self.blueprint.engine.versions)
             case InstallBundle():
                 return self._bundle(number)
-            case Remove(words):
+            case Remove(words) | Seed(words):
                 return self._call("step", number, *words)
             case ReloadManager():
                 return self._call("step", number, "reload")

@@ -7,7 +7,7 @@ data. Packages, masked services, mounts and kernel values always stay, because o
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
 
 from shardwright.model.plan import Hazard
@@ -85,22 +85,26 @@ def _services(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     running = [i for i in blueprint.instances if is_running(i, state, manager)]
     if manager is ServiceManager.SYSTEMD:
         running += [i for i in blueprint.instances if i not in running and state.unit(i.service).enabled == "enabled"]
-    if not running:
-        return
+    if running:
+        yield stop_change(blueprint, running)
+
+
+def stop_change(blueprint: Blueprint, running: Sequence[Instance]) -> Change:
+    """The change that stops these instances. They don't start at boot either, until a deploy starts them."""
     ports = tuple(str(i.endpoint.port) for i in running)
     services = tuple(i.service for i in running)
     words = {
         ServiceManager.SYSTEMD: ("stop_systemd", *services),
         ServiceManager.OPENRC: ("stop_openrc", *services),
         ServiceManager.DIRECT: ("stop_direct", blueprint.control, *ports),
-    }[manager]
-    yield Change(Removal.SERVICES, f"stop {', '.join(i.name for i in running)}", Remove(words))
+    }[blueprint.manager]
+    return Change(Removal.SERVICES, f"stop {', '.join(i.name for i in running)}", Remove(words))
 
 
 def _files(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     there = [f.path for f in blueprint.files if state.path(f.path).kind == "file"]
     beside = [i.config.removesuffix(".conf") for i in blueprint.instances]
-    marks = [name + ending for name in beside for ending in (".expected", ".named", ".nodes.conf")]
+    marks = [name + ending for name in beside for ending in (".expected", ".named", ".nodes.conf", ".seed")]
     running = [name for i in blueprint.instances for name in (i.pidfile, i.started, _state_files(i)) if name]
     if there:
         text = f"remove {len(there)} files: {', '.join(there)}"

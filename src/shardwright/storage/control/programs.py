@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from shardwright.errors import ApplyError, PlanError
@@ -14,6 +16,8 @@ from shardwright.server.replies import printable
 
 SECONDS, SLOWEST = 300.0, 1e5
 """Time limit of a program: a fixed number of seconds, plus the time for its data at a minimum rate."""
+PART = 1 << 18
+"""Bytes of a file that are in memory at a time."""
 NAMESPACE = "shardwright-backup"
 """Part of each signature, so that one for another purpose does not count."""
 
@@ -26,6 +30,21 @@ def encrypt(plain: Path, target: Path, recipients: Path) -> None:
 def decrypt(file: Path, target: Path, identity: Path) -> None:
     """Decrypt a file with the private key in `identity`. For errors, see `run`."""
     run("age", "--decrypt", "--identity", identity, "--output", target, file, size=file.stat().st_size)
+
+
+def decrypted(file: Path, identity: Path) -> Iterator[bytes]:
+    """Yield the plain content of a file in parts. Nothing is stored; the caller limits the time. See `decrypt`."""
+    _require("age")
+    line = ["age", "--decrypt", "--identity", str(identity.absolute()), str(file.absolute())]
+    with subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        try:
+            assert process.stdout is not None
+            yield from iter(partial(process.stdout.read, PART), b"")
+            said = process.communicate()[1]
+        finally:
+            process.kill()
+    if process.returncode:
+        raise _failed("age", _last_lines(said))
 
 
 def sign(data: bytes, key: Path) -> bytes:
@@ -81,8 +100,16 @@ def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> 
     else:
         if not done.returncode:
             return done.stdout
-        said = printable(" / ".join((done.stderr or done.stdout).decode("utf-8", "replace").splitlines()[-4:]), 600)
-    raise ApplyError(
+        said = _last_lines(done.stderr or done.stdout)
+    raise _failed(program, said)
+
+
+def _last_lines(output: bytes) -> str:
+    return printable(" / ".join(output.decode("utf-8", "replace").splitlines()[-4:]), 600)
+
+
+def _failed(program: str, said: str) -> ApplyError:
+    return ApplyError(
         "backup-program-failed", f"{program} failed: {said}", hint="fix the reported problem, and run again"
     )
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import cast
 
 from shardwright.errors import ApplyError
+from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply
 from shardwright.ports import Transport
@@ -25,6 +28,9 @@ _READS: Mapping[str, Command] = {
 """How to read a whole value of each type. DUMP is unsuitable: it can differ for equal values."""
 SOON_MS = 600_000
 """Keys that expire within this time are not compared, because clocks differ."""
+Send = Callable[[Sequence[Command]], Sequence[Reply]]
+Value = tuple[object, int]
+"""A value in a form that can be compared, and when it expires in Unix milliseconds; -1: never."""
 
 
 def differing_samples(writer: KeyWriter, reader: Transport) -> Iterator[str]:
@@ -32,27 +38,35 @@ def differing_samples(writer: KeyWriter, reader: Transport) -> Iterator[str]:
     primary = writer.shard.primary
     for database in {number for number, _ in writer.samples}:
         keys = [key for number, key in writer.samples if number == database]
-        told = ask(reader, SEAT, *((word, key) for key in keys for word in ("TYPE", "PTTL")), database=database)
-        left = {
-            key: text_of(kind)
-            for key, kind, ttl in zip(keys, told[::2], told[1::2], strict=True)
-            if text_of(kind) in _READS and isinstance(ttl, int) and (ttl == -1 or ttl > SOON_MS)
-        }
+        backup, restored = sender(reader, SEAT, database), partial(writer.ask, database=database)
+        left = comparable_kinds(backup, keys)
         for _ in range(2):  # a field of a hash may expire between two reads
-            asked = _reads(left)
-            wanted = _values(left, ask(reader, SEAT, *asked, database=database))
-            found = _values(left, writer.ask(asked, database))
+            wanted, found = read_values(backup, left), read_values(restored, left)
             left = {key: kind for key, kind in left.items() if wanted[key] != found[key]}
         yield from (f"the {kind} {key[:100]!r} on {primary} differs from the backup" for key, kind in left.items())
 
 
-def _reads(kinds: Mapping[bytes, str]) -> list[Command]:
-    return [c for key, kind in kinds.items() for c in ((_READS[kind][0], key, *_READS[kind][1:]), ("PEXPIRETIME", key))]
+def sender(transport: Transport, seat: Seat, database: int) -> Send:
+    """Return the function that asks one database of a server. For its errors, see `ask`."""
+    return lambda commands: ask(transport, seat, *commands, database=database)
 
 
-def _values(kinds: Mapping[bytes, str], told: Sequence[Reply]) -> dict[bytes, object]:
+def comparable_kinds(send: Send, keys: Sequence[bytes]) -> dict[bytes, str]:
+    """Return the types of those keys that `read_values` can read, and that don't expire soon."""
+    told = send([(word, key) for key in keys for word in ("TYPE", "PTTL")])
     return {
-        key: (_comparable(kind, value), min(expires, 2**53) if isinstance(expires, int) else expires)  # Lua rounds
+        key: text_of(kind)
+        for key, kind, ttl in zip(keys, told[::2], told[1::2], strict=True)
+        if text_of(kind) in _READS and isinstance(ttl, int) and (ttl == -1 or ttl > SOON_MS)
+    }
+
+
+def read_values(send: Send, kinds: Mapping[bytes, str]) -> dict[bytes, Value]:
+    """Read keys of these types."""
+    reads = (((_READS[kind][0], key, *_READS[kind][1:]), ("PEXPIRETIME", key)) for key, kind in kinds.items())
+    told = send([command for pair in reads for command in pair])
+    return {
+        key: (_comparable(kind, value), min(cast("int", expires), 2**53))  # Lua rounds
         for (key, kind), value, expires in zip(kinds.items(), told[::2], told[1::2], strict=True)
     }
 

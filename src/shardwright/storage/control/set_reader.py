@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -43,13 +44,36 @@ class SetReader:
         if not file.endswith(ENCRYPTED):
             yield self.folder / file
             return
+        with TemporaryDirectory(prefix="shardwright-") as directory:
+            target = Path(directory) / file.removesuffix(ENCRYPTED)
+            programs.decrypt(self.folder / file, target, self._key())
+            yield target
+
+    def parts(self, snapshot: ShardSnapshot) -> Iterator[bytes]:
+        """Yield a snapshot in parts. An encrypted one is decrypted on the way, and age checks that it is whole.
+
+        Raises:
+            ShardwrightError: ``backup-damaged``: it has changed since `open_set`; or see `plain`.
+        """
+        file, digest = self.folder / snapshot.file, hashlib.sha256()
+        if snapshot.file.endswith(ENCRYPTED):
+            yield from programs.decrypted(file, self._key())
+            return
+        try:
+            with file.open("rb") as stream:
+                while part := stream.read(programs.PART):
+                    digest.update(part)
+                    yield part
+        except OSError as error:
+            raise _damaged(self.folder, f"{snapshot.file}: {error.strerror}") from error
+        if digest.hexdigest() != snapshot.sha256:
+            raise _damaged(self.folder, f"{snapshot.file} has changed during the restore")
+
+    def _key(self) -> Path:
         if self.identity is None:
             hint = "name the file with your private key: --identity FILE, or for a deploy: --data identity=FILE"
             raise PlanError("backup-encrypted", f"{self.folder} is encrypted", hint=hint)
-        with TemporaryDirectory(prefix="shardwright-") as directory:
-            target = Path(directory) / file.removesuffix(ENCRYPTED)
-            programs.decrypt(self.folder / file, target, self.identity)
-            yield target
+        return self.identity
 
     def shard(self, name: str) -> ShardSnapshot:
         """Return the snapshot of one shard.
@@ -83,13 +107,17 @@ def open_set(folder: Path, identity: Path | None, signers: Path | None, allowed:
     whole = tuple(shard for shard in backup.shards if shard.file not in faults)
     if faults and not (whole and CONSENT in allowed):
         rest = "  or restore the other shards: --data allow=skips-damaged-shards" if whole else ""
-        hint = f"use another backup: shardwright backup list {folder.parent}{rest}"
-        raise PlanError("backup-damaged", f"{folder} is damaged: {'; '.join(faults.values())}", hint=hint)
+        raise _damaged(folder, "; ".join(faults.values()), rest)
     reader = SetReader(folder, replace(backup, shards=whole), tuple(faults.values()), identity)
     for file in backup.files.keys() - faults.keys():
         with reader.plain(file):  # test the key on small files first
             pass
     return reader
+
+
+def _damaged(folder: Path, found: str, more: str = "") -> PlanError:
+    hint = f"use another backup: shardwright backup list {folder.parent}{more}"
+    return PlanError("backup-damaged", f"{folder} is damaged: {found}", hint=hint)
 
 
 def _signed(folder: Path, signers: Path) -> BackupSet:

@@ -1,0 +1,118 @@
+"""`SeedFiles`: puts snapshots into the data directories of servers, and restarts the servers so that they load them.
+
+It changes only directories that it has marked before; see `scripts/seed.sh`. Servers start through the guard, as always.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import shlex
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from shardwright.model.seat import Seat
+from shardwright.platforms.hosts.actions import Seed, StartInstances
+from shardwright.platforms.hosts.batch_limits import LOOK_SECONDS
+from shardwright.platforms.hosts.blueprint import Instance
+from shardwright.platforms.hosts.change_script import explain_failure, seed_library
+from shardwright.platforms.hosts.changes import Change, Stage
+from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
+from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.removal import stop_change
+from shardwright.platforms.hosts.script_errors import change_error
+from shardwright.ports import Upload
+
+STALL_SECONDS = 120.0
+"""Time limit for each part of a snapshot."""
+
+
+class Seeding(StrEnum):
+    """The batch of these changes."""
+
+    FILES = "Seed servers"
+
+
+@dataclass(frozen=True, slots=True)
+class SeedFiles:
+    """The data directories on `hosts`. All methods raise `ShardwrightError` if a host or a change there fails."""
+
+    access: HostAccess
+    hosts: Sequence[HostInspection]
+    upload: Upload
+
+    def look(self) -> frozenset[Seat]:
+        """Inspect the hosts again. Return the servers whose data comes from an unfinished restore."""
+        return frozenset(seat for seats in run_parallel(self._marked, self.hosts) for seat in seats)
+
+    def mark(self, seats: Collection[Seat]) -> None:
+        """Note that all data of these servers comes from a restore. They must have none yet."""
+        self._each(seats, lambda _, there: [_call("mark {} for the restore", "seed_mark", i) for i in there])
+
+    def unmark(self, seats: Collection[Seat]) -> None:
+        """Remove these notes. From then on, the data is not replaced again."""
+        stale = () if self.access.spec.persistence.save else ("dump.rdb",)
+        self._each(seats, lambda _, there: [_call("unmark {}", "seed_unmark", i, *stale) for i in there])
+
+    def send(self, seats: Collection[Seat], parts: Callable[[Seat], Iterable[bytes]]) -> None:
+        """Stream a snapshot to each server's disk, and compare its checksum there. A host gets one at a time."""
+        self._each(seats, lambda host, there: [self._send(host, i, parts(i.seat)) for i in there])
+
+    def restart(self, seats: Collection[Seat], *, seeded: bool) -> None:
+        """Restart the servers with the snapshots that were sent if `seeded`; otherwise, without data."""
+
+        def changes(host: HostInspection, there: tuple[Instance, ...]) -> list[Change]:
+            return [
+                stop_change(host.blueprint_and_state[0], there),
+                *(_call("empty the data directory of {}", "seed_clear", i) for i in there),
+                *(_call("give {} its snapshot", "seed_place", i) for i in there if seeded),
+                Change(Stage.SERVICES, f"start {', '.join(i.name for i in there)}", StartInstances(there)),
+            ]
+
+        self._each(seats, changes)
+
+    def _each(
+        self, seats: Collection[Seat], changes: Callable[[HostInspection, tuple[Instance, ...]], Sequence[Change]]
+    ) -> None:
+        def work(host: HostInspection) -> None:
+            if there := tuple(i for i in host.blueprint_and_state[0].servers if i.seat in seats):
+                self.access.carry_out(host, changes(host, there), lock_wait=0)
+
+        run_parallel(work, self.hosts)
+
+    def _marked(self, host: HostInspection) -> list[Seat]:
+        self.access.look(host)
+        blueprint = host.blueprint_and_state[0]
+        asked = (f"! {_line('seed_marked', i)} || echo {i.endpoint.port}" for i in blueprint.servers)
+        output = self.access.shell.read(host.spec, "\n".join((seed_library(blueprint), *asked)), seconds=LOOK_SECONDS)
+        if not output.ok:
+            raise unreadable(host.spec, "the marks of a restore could not be read", output)
+        return [i.seat for i in blueprint.servers if str(i.endpoint.port) in output.lines]
+
+    def _send(self, host: HostInspection, instance: Instance, parts: Iterable[bytes]) -> Change:
+        """Return the change that checks what has arrived."""
+        digest, sizes = hashlib.sha256(), list[int]()
+
+        def counted() -> Iterator[bytes]:
+            for part in parts:
+                digest.update(part)
+                sizes[:] = [sum(sizes) + len(part)]
+                yield part
+
+        script = f"{seed_library(host.blueprint_and_state[0])}\n{_line('seed_receive', instance)}"
+        output = self.upload(host.spec, script, counted(), seconds=STALL_SECONDS)
+        sending = _call("send a snapshot to {}", "seed_check", instance, digest.hexdigest(), size=sum(sizes))
+        if not output.ok:
+            failure = explain_failure(" ".join(output.errors)[-300:] or "it ended without a message", sending)
+            raise change_error(host.spec, failure, self.access.spec.security)
+        return sending
+
+
+def _call(text: str, function: str, instance: Instance, *more: str, size: int = 0) -> Change:
+    return Change(
+        Seeding.FILES, text.format(instance.name), Seed((function, instance.data, instance.config, *more), size)
+    )
+
+
+def _line(function: str, instance: Instance) -> str:
+    return shlex.join((function, instance.data, instance.config))

@@ -1,0 +1,50 @@
+# shellcheck shell=sh disable=SC2016  # the inner shells expand their arguments
+# Functions that give a server a snapshot of a backup. Each takes its data directory and its configuration first.
+# They need `as_user` and `refuse`.
+#
+# Two marks say that all data of a server comes from an unfinished restore: a directory beside the data, which also receives the
+# snapshot, and a file beside the configuration. One alone is not enough: data outlives a removal, and mounts can change.
+
+seed=.shardwright-seed
+
+seed_marked() { [ -e "${2%.conf}.seed" ] && as_user test -d "$1/$seed"; }
+
+seed_require() {
+  seed_marked "$@" || refuse restore-failed "$1 is not marked for this restore, so it was left" "run the same command again"
+}
+
+seed_mark() {
+  grep -q '^requirepass restoring-' "$2" || refuse restore-failed "$2 lets clients in" "run the same command again"
+  as_user sh -c 'umask 077; rm -rf "$1" && mkdir "$1" && sync "${1%/*}"' sh "$1/$seed" && : >"${2%.conf}.seed" && sync "${2%/*}"
+}
+
+seed_receive() { as_user sh -c 'umask 077; cat >"$1"' sh "$1/$seed/snapshot"; }
+
+seed_check() { # ... <sha256>
+  found=$(as_user sh -c 'sync "$1" && sha256sum <"$1"' sh "$1/$seed/snapshot") || return 1
+  [ "${found%% *}" = "$3" ] || refuse restore-failed "the snapshot in $1 has the checksum ${found%% *}, wanted $3" \
+    "check the disk of this host, then run the same command again"
+}
+
+seed_clear() { # the server must be stopped; it can start after each of these commands
+  seed_require "$@"
+  as_user sh -c 'cd "$1" && rm -rf dump.rdb "$2/old" && { [ ! -e appendonlydir ] || mv appendonlydir "$2/old"; } &&
+    rm -rf "$2/old"' sh "$1" "$seed"
+}
+
+# With `appendonly yes`, a server ignores dump.rdb. But an append-only file begins with a snapshot, so it becomes that beginning.
+seed_place() {
+  seed_require "$@"
+  if grep -q '^appendonly yes' "$2"; then
+    as_user sh -c 'umask 077; cd "$1/$2" && mkdir new && mv snapshot "new/$3.1.base.rdb" &&
+      echo "file $3.1.base.rdb seq 1 type b" >"new/$3.manifest" && sync "new/$3.manifest" new &&
+      mv new "$1/appendonlydir" && sync "$1"' sh "$1" "$seed" appendonly.aof
+  else
+    as_user sh -c 'mv "$1/$2/snapshot" "$1/dump.rdb" && sync "$1"' sh "$1" "$seed"
+  fi
+}
+
+seed_unmark() { # ... [file]: a snapshot that the server would never replace, but load at each start
+  if [ "${3-}" ] && seed_marked "$@"; then as_user rm -f "$1/$3" || return 1; fi
+  rm -f "${2%.conf}.seed" && sync "${2%/*}" && as_user rm -rf "$1/$seed"
+}

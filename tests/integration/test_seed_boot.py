@@ -1,0 +1,197 @@
+"""New servers load the snapshots of a backup themselves. The result is read with redis-py, also after a crash of all."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+from tests.engine.test_backup import PASSWORD, Site, engine, fill_in, program, run
+from tests.integration.test_hosts_local import Local, local
+from tests.integration.test_rebuild_local import clients_at_the_door, killed_pyinfra
+from tests.kit.clusters import lab
+from tests.kit.environments import CANARY, Result, client
+
+__all__ = ["local"]
+pytestmark = pytest.mark.engine
+SEEDED, COPIED = "the servers load the snapshots themselves", "keys are copied one by one"
+READS = {
+    b"string": lambda one, key: one.get(key),
+    b"hash": lambda one, key: one.hgetall(key),
+    b"list": lambda one, key: one.lrange(key, 0, -1),
+    b"set": lambda one, key: one.smembers(key),
+    b"zset": lambda one, key: one.zrange(key, 0, -1, withscores=True),
+    b"stream": lambda one, key: one.xrange(key),
+}
+
+
+def contents(port: int, password: str) -> dict[bytes, object]:
+    """All keys of a cluster, each with its value and when it expires."""
+    with redis.RedisCluster("127.0.0.1", port, password=password) as one:
+        return {key: (READS[one.type(key)](one, key), one.pexpiretime(key)) for key in one.scan_iter(count=1_000)}
+
+
+class Backups:
+    """A cluster of four shards, what it holds, and its backups: `plain` and `encrypted`."""
+
+    def __init__(self, site: Site) -> None:
+        self.site, self.key = site, site.directory / "key"
+        fill_in(site, 200, largest=1_000_000)
+        self.contents = contents(site.made.ports[0], PASSWORD)
+        program("age-keygen", "-o", self.key)
+        (site.directory / "recipients").write_bytes(program("age-keygen", "-y", self.key))
+
+    def make(self, place: Path, *, encrypted: bool = False) -> Path:
+        """Back up, and return the folder."""
+        more = ("--recipients", str(self.site.directory / "recipients")) if encrypted else ()
+        done = run("backup", str(self.site.directory), "--to", str(place / "sets"), *engine(), *more)
+        assert done.exit_code == 0, done.output
+        return next((place / "sets").iterdir())
+
+
+@pytest.fixture(scope="module")
+def backups(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Backups]:
+    directory = tmp_path_factory.mktemp("source")
+    with lab(directory, 4, password=PASSWORD) as made:
+        yield Backups(Site(made, directory, "source", replicas=0))
+
+
+def shaped(local: Local, shards: int, replicas: int, more: str = "") -> None:
+    del local.ports[shards * (1 + replicas) :]
+    text = local.spec(f"settings: {{repl-diskless-sync-delay: 0}}\n{more}")
+    local.write(text.replace("shards: 3", f"shards: {shards}").replace("replicas: 1", f"replicas: {replicas}"))
+
+
+def restore(local: Local, folder: Path, *more: str) -> Result:
+    return local.shardwright("restore", ".", "--from", str(folder), *more)
+
+
+def assert_back(local: Local, backups: Backups, shards: int) -> None:
+    assert contents(local.ports[0], CANARY) == backups.contents
+    servers = [client("127.0.0.1", port) for port in local.ports]
+    primaries = [one for one in servers if one.info("replication")["role"] == "master"]
+    assert [one.fcall("greet", 0) for one in primaries] == ["hello"] * shards
+    assert sum(one.dbsize() for one in servers) == len(backups.contents) * len(servers) // shards
+    assert [*local.base.rglob("*seed*")] == []
+
+
+def test_an_encrypted_backup_shrinks_to_three_shards_and_survives_a_crash(backups: Backups, local: Local) -> None:
+    """No engine on this machine takes part: the one that is named is none."""
+    shaped(local, 3, 1)
+    folder = backups.make(local.directory, encrypted=True)
+    done = restore(local, folder, "--identity", str(backups.key), "--server", "/bin/false")
+    assert (done.proved, SEEDED in done.err, COPIED in done.err) == (True, True, False), done
+    assert_back(local, backups, 3)
+    local.end()
+    assert (again := local.run()).proved, again
+    assert contents(local.ports[0], CANARY) == backups.contents
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("shards", "save", "files"), [(6, '["3600 1"]', 6), (4, "[]", 0)])
+def test_without_append_only_files(backups: Backups, local: Local, shards: int, save: str, files: int) -> None:
+    """A server that saves nothing must not find the backup again at a later start."""
+    shaped(local, shards, 0, f"persistence: {{aof: false, save: {save}}}")
+    folder = backups.make(local.directory)
+    assert (SEEDED in restore(local, folder, "--dry").err, local.base.exists()) == (True, False)
+    done = restore(local, folder)
+    assert (done.proved, COPIED in done.err) == (True, False), done
+    assert_back(local, backups, shards)
+    assert len([*local.base.rglob("dump.rdb")]) == files
+    if files:
+        local.end()
+        assert local.run().proved
+        assert_back(local, backups, shards)
+
+
+@pytest.mark.long
+def test_fields_of_hashes_that_expired_since_are_not_missed(backups: Backups, local: Local) -> None:
+    shaped(local, 4, 0)
+    with backups.site.clients() as source:
+        source.hset("brief", "field", 1)
+        source.hexpire("brief", 20, "field")
+        folder, gone = backups.make(local.directory), time.monotonic() + 20
+        assert source.delete("brief") == 1
+    time.sleep(max(0, gone - time.monotonic()))
+    done = restore(local, folder)
+    assert (done.proved, COPIED in done.err) == (True, False), done
+    assert_back(local, backups, 4)
+
+
+@pytest.mark.long
+def test_keys_in_slots_of_another_shard_are_left_out_by_copying(backups: Backups, local: Local) -> None:
+    shaped(local, 4, 0)
+    folder = backups.make(local.directory)
+    manifest = json.loads((folder / "manifest.json").read_text())
+    one, other = manifest["shards"][:2]
+    one["slots"], other["slots"] = other["slots"], one["slots"]
+    (folder / "manifest.json").write_text(json.dumps(manifest))
+    done = restore(local, folder, *engine())
+    assert (done.proved, COPIED in done.err, "keys in slots that it does not own" in done.err) == (True,) * 3, done
+    assert len(contents(local.ports[0], CANARY)) == sum(shard["counts"]["keys"] for shard in manifest["shards"][2:])
+
+
+@pytest.mark.long
+def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backups: Backups, local: Local) -> None:
+    shaped(local, 4, 0)
+    folder = backups.make(local.directory)
+    manifest, file = (folder / "manifest.json").read_text(), folder / "shard-2.rdb"
+    good = file.read_bytes()
+    file.write_bytes(bad := good[:-8] + b"\x01" * 8)
+    (folder / "manifest.json").write_text(manifest.replace(*(hashlib.sha256(b).hexdigest() for b in (good, bad))))
+    with clients_at_the_door(local.ports) as entered:
+        refused = restore(local, folder, *engine())
+    assert (refused.code, "did not start with its snapshot" in refused.err, entered) == (5, True, []), refused
+    file.write_bytes(good)
+    (folder / "manifest.json").write_text(manifest)
+    assert (done := restore(local, folder, *engine())).proved, done
+    assert_back(local, backups, 4)
+
+
+@pytest.mark.long
+def test_a_server_that_has_lost_its_mark_keeps_its_data(backups: Backups, local: Local) -> None:
+    shaped(local, 4, 0)
+    words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
+    assert "give " not in killed_pyinfra(local, "7", "after", "tool", words, COUNT_SEEDS="1").stderr
+    held = [client_of(local, port).dbsize() for port in local.ports]
+    subprocess.run(["rm", *local.base.rglob(f"{local.ports[1]}.seed")], check=True)
+    refused = killed_pyinfra(local, "0", "after", "tool", words)
+    assert (refused.returncode, "resets-nonempty-node" in refused.stderr) == (4, True), refused.stderr
+    assert [client_of(local, port).dbsize() for port in local.ports] == held
+    assert sum(held) == len(backups.contents)
+
+
+def client_of(local: Local, port: int) -> redis.Redis:
+    """Logs in with the password of the configuration file, which no client has."""
+    password = local.config(port).partition("\nrequirepass ")[2].split()[0]
+    return redis.Redis("127.0.0.1", port, password=password)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("victim", ["tool", "server"])
+def test_a_kill_at_each_effect_of_a_seed_boot_serves_no_half(backups: Backups, local: Local, victim: str) -> None:
+    """Each run starts from what the last one left, and is killed one effect later, until a run ends the restore."""
+    shaped(local, 3, 1)
+    words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
+    kills = ""
+    with clients_at_the_door(local.ports) as entered:
+        for effect in range(1, 80):
+            done = killed_pyinfra(local, str(effect), "after", victim, words, COUNT_SEEDS="1")
+            kills += done.stdout
+            assert COPIED not in done.stderr, done.stderr
+            if done.returncode == 0 or "unmark" in done.stdout:
+                break
+            assert not entered, done.stdout
+        if done.returncode:
+            done = killed_pyinfra(local, "0", "after", victim, words)
+    assert done.returncode == 0, done.stderr
+    assert "upload" in kills
+    assert victim == "server" or all(word in kills for word in ("MEET", "MIGRATESLOTS", "FUNCTION", "unmark"))
+    assert [(port, keys) for port, keys in entered if keys < client("127.0.0.1", port).dbsize()] == []
+    assert_back(local, backups, 3)
