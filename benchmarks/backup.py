@@ -19,7 +19,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from redis.crc import key_slot
+from tests.integration.test_hosts_local import claimed
 from tests.kit.clusters import Lab, client, eventually, lab
+from tests.kit.environments import CANARY
 from tests.kit.ports import block
 from tests.kit.servers import Servers, bundled_binary
 
@@ -30,9 +32,12 @@ name: bench
 engine: valkey
 spread: none
 hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
-persistence: {{aof: false, save: ["3600 1"]}}
-settings: {{repl-diskless-sync-delay: 0}}
 """
+SETTINGS = """\
+persistence: {aof: false, save: ["3600 1"]}
+settings: {repl-diskless-sync-delay: 0}
+"""
+EMPTY = "`shardwright deploy`, without data"
 SHARDWRIGHT = Path(sys.executable).with_name("shardwright")
 Figures = dict[str, list[float]]
 
@@ -49,7 +54,7 @@ def main() -> None:
         [
             name,
             Spread.of(times).text(2),
-            f"{options.keys / Spread.of(times).median:,.0f}",
+            f"{options.keys / Spread.of(times).median:,.0f}" if name != EMPTY else "",
             Spread.of(p99[name]).text(2) if name in p99 else "",
         ]
         for name, times in seconds.items()
@@ -76,7 +81,7 @@ def measured(keys: int, rounds: int) -> tuple[Figures, Figures]:
         block(1) as single,
         Servers(Path(name), single[:1], settings={"cluster-enabled": "no"}),
     ):
-        Path(name, "cluster.yml").write_text(SPEC.format(ports=made.ports), "utf-8")
+        Path(name, "cluster.yml").write_text(SPEC.format(ports=made.ports) + SETTINGS, "utf-8")
         timed(SHARDWRIGHT, "apply", name, "--reports", f"{name}/reports")
         for first in range(0, keys, 5_000):
             client(single[0]).mset({f"k{n}": os.urandom(100) for n in range(first, min(keys, first + 5_000))})
@@ -95,9 +100,23 @@ def measured(keys: int, rounds: int) -> tuple[Figures, Figures]:
                 )
             with refilled(made, keys):
                 words = ("restore", name, "--from", f"{name}/sets", "--allow", "serves-partial-data")
-                seconds["`shardwright restore`"].append(timed(SHARDWRIGHT, *words))
+                seconds["`shardwright restore`, copying keys"].append(timed(SHARDWRIGHT, *words))
+            newest = str(max(Path(name, "sets").iterdir()))
+            seconds["`shardwright restore`, seed boot"].append(deployed(keys, "restore", ".", "--from", newest))
+            seconds[EMPTY].append(deployed(0, "deploy", "."))
             seconds["`valkey-cli --cluster import`"].append(imported)
     return seconds, p99
+
+
+def deployed(keys: int, *words: str) -> float:
+    """The seconds of a command that makes a new cluster on this machine. It must get `keys`, and none by copying."""
+    with tempfile.TemporaryDirectory() as name, claimed(Path(name)) as local:
+        local.write(local.spec(SETTINGS))
+        ran = run((SHARDWRIGHT, *words), env=local.environ(), cwd=local.directory, limit=3600)
+        if ran.code or "keys are copied" in ran.text:
+            raise BenchmarkError(f"{words[0]}: {ran.text[-800:]}")
+        eventually(lambda: sum(client(port, CANARY).dbsize() for port in local.ports) == 2 * keys, "it has all keys")
+    return ran.wall
 
 
 def timed(*words: str | Path) -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import shutil
@@ -97,6 +98,25 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     assert TOOK.search(said)
     assert_back(one, 6, KEYS | newer)
     succeed(site, "verify .")
+
+
+def test_an_encrypted_backup_of_redis_is_streamed_to_hosts_without_its_engine_here(lab: Lab, tmp_path: Path) -> None:
+    """Debian's Redis can't read the values of the bundled engine, so copying keys would fail."""
+    hosts = lab.fresh(3)
+    site = Deployed(tmp_path, hosts, "redis")
+    succeed(site, "deploy .")
+    fill_in(hosts[0])
+    large = {"large": os.urandom(10_000_000).hex()}
+    clients(hosts[0]).mset_nonatomic(large)
+    subprocess.run("age-keygen -o key && age-keygen -y key >recipients", shell=True, cwd=tmp_path, check=True)
+    succeed(site, "backup . --to sets --recipients recipients")
+    succeed(site, "remove . --data confirm_data=trial")
+    succeed(site, "restore . --from sets --identity key")
+    assert_back(hosts[0], 3, KEYS | large)
+    assert [host.exec("find /etc/shardwright /var/lib/shardwright -name '*seed*'").stdout for host in hosts] == [""] * 3
+    lab.restart(*hosts)
+    succeed(site, "deploy .")
+    assert_back(hosts[0], 3, KEYS | large)
 
 
 def test_timers_back_up_and_drill(lab: Lab, tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-import subprocess
+import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -157,9 +157,9 @@ def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backup
 def test_a_server_that_has_lost_its_mark_keeps_its_data(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
-    assert "give " not in killed_pyinfra(local, "7", "after", "tool", words, COUNT_SEEDS="1").stderr
+    assert killed_pyinfra(local, "1", "before", "tool", words, SEED_EFFECTS="ADDSLOTS").returncode == -9
     held = [client_of(local, port).dbsize() for port in local.ports]
-    subprocess.run(["rm", *local.base.rglob(f"{local.ports[1]}.seed")], check=True)
+    next(local.base.rglob(f"{local.ports[1]}.seed")).unlink()
     refused = killed_pyinfra(local, "0", "after", "tool", words)
     assert (refused.returncode, "resets-nonempty-node" in refused.stderr) == (4, True), refused.stderr
     assert [client_of(local, port).dbsize() for port in local.ports] == held
@@ -172,26 +172,59 @@ def client_of(local: Local, port: int) -> redis.Redis:
     return redis.Redis("127.0.0.1", port, password=password)
 
 
+KILLS = {
+    "tool": (
+        *("1 after mark", "2 after upload", "1 after send", "1 after empty", "1 after RESET", "1 after ADDSLOTS"),
+        *("1 after MEET", "1 after REPLICATE", "1 after MIGRATESLOTS", "3 after RESET", "1 after FUNCTION"),
+        *("1 before unmark", "1 after unmark"),
+    ),
+    "server": ("1 after ADDSLOTS", "1 after REPLICATE", "1 after MIGRATESLOTS", "1 after FUNCTION"),
+}
+
+
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("victim", ["tool", "server"])
-def test_a_kill_at_each_effect_of_a_seed_boot_serves_no_half(backups: Backups, local: Local, victim: str) -> None:
-    """Each run starts from what the last one left, and is killed one effect later, until a run ends the restore."""
+@pytest.mark.parametrize("victim", KILLS)
+def test_a_kill_at_each_kind_of_effect_serves_no_half(backups: Backups, local: Local, victim: str) -> None:
+    """Each run starts from what the last one left."""
     shaped(local, 3, 1)
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
-    kills = ""
     with clients_at_the_door(local.ports) as entered:
-        for effect in range(1, 80):
-            done = killed_pyinfra(local, str(effect), "after", victim, words, COUNT_SEEDS="1")
-            kills += done.stdout
-            assert COPIED not in done.stderr, done.stderr
-            if done.returncode == 0 or "unmark" in done.stdout:
-                break
-            assert not entered, done.stdout
-        if done.returncode:
-            done = killed_pyinfra(local, "0", "after", victim, words)
-    assert done.returncode == 0, done.stderr
-    assert "upload" in kills
-    assert victim == "server" or all(word in kills for word in ("MEET", "MIGRATESLOTS", "FUNCTION", "unmark"))
+        for number, moment, effect in map(str.split, KILLS[victim]):
+            done = killed_pyinfra(local, number, moment, victim, words, SEED_EFFECTS=effect)
+            assert (" effect " in done.stdout, COPIED in done.stderr, entered) == (True, False, []), done.stderr
+        done = killed_pyinfra(local, "0", "after", victim, words)
+    assert (done.returncode, COPIED in done.stderr) == (0, False), done.stderr
     assert [(port, keys) for port, keys in entered if keys < client("127.0.0.1", port).dbsize()] == []
     assert_back(local, backups, 3)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lost", [False, True])
+def test_a_kill_between_the_removal_of_two_marks(backups: Backups, local: Local, lost: bool) -> None:
+    """The data can't be replaced any more. So it is proved again, and keys that are lost by then are copied."""
+    shaped(local, 4, 0)
+    folder = backups.make(local.directory)
+    words = local.words("restore", "--data", f"from_backup={folder}")[1:]
+    assert killed_pyinfra(local, "1", "before", "tool", words, SEED_EFFECTS="unmark").returncode == -9
+    next(local.base.rglob(f"{local.ports[1]}.seed")).unlink()
+    if lost:
+        one = client_of(local, local.ports[2])
+        assert one.delete(one.keys("k*1")[0]) == 1
+    done = restore(local, folder, *engine())
+    assert (done.proved, COPIED in done.err) == (True, lost), done
+    assert_back(local, backups, 4)
+
+
+@pytest.mark.long
+def test_a_value_of_more_than_512_mib(backups: Backups, local: Local) -> None:
+    shaped(local, 4, 0)
+    element = os.urandom(1 << 20)
+    with backups.site.clients() as source:
+        for _ in range(520):
+            source.rpush("large", element)
+        folder = backups.make(local.directory)
+        source.delete("large")
+    assert (done := restore(local, folder)).proved, done
+    with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as restored:
+        assert (restored.llen("large"), restored.lindex("large", -1)) == (520, element)

@@ -3,8 +3,11 @@
     python -m tests.kit.killed_backup NUMBER before|after tool|server shardwright|pyinfra ARGUMENTS...
 
 Effects of a backup: a snapshot is sent, a file is written to its disk. Effects of a restore: its note, a batch of keys,
-functions, a change of users; in a seed boot, each batch of changes to seeds' files, an upload, and steps that form the
-cluster. The first effect has the number 1. With `server`, only effects on servers count, and that server is killed.
+functions, a change of users. The first effect has the number 1. With `server`, only effects on servers count, and
+that server is killed.
+
+The variable SEED_EFFECTS adds those of a seed boot: an upload, a batch of changes on a host, steps that form the cluster.
+It is a regular expression, and only effects that match it count.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ _OF_LOST_SHARDS = {
     ("FLUSHALL",),
     *(("CLUSTER", word) for word in ("MEET", "FORGET", "ADDSLOTSRANGE")),
 }
-_OF_SEEDS = {("CLUSTER", word) for word in ("ADDSLOTSRANGE", "MEET", "REPLICATE", "MIGRATESLOTS")}
+_OF_SEEDS = {("CLUSTER", word) for word in ("ADDSLOTSRANGE", "MEET", "RESET", "REPLICATE", "MIGRATESLOTS")}
 
 
 def watch(fatal: int, moment: str, victim: str) -> None:
@@ -44,7 +47,8 @@ def watch(fatal: int, moment: str, victim: str) -> None:
 
     numbers = count(1)
     counted = _COUNTED | _OF_LOST_SHARDS if "allow=loses-shard" in sys.argv else _COUNTED
-    counted = counted | _OF_SEEDS if os.environ.get("COUNT_SEEDS") else counted
+    chosen = os.environ.get("SEED_EFFECTS", "")
+    counted = counted | _OF_SEEDS if chosen else counted
 
     def wrap(owner: object, name: str, described: Callable[..., tuple[object, object]]) -> None:
         real = getattr(owner, name)
@@ -52,7 +56,11 @@ def watch(fatal: int, moment: str, victim: str) -> None:
         def watched(*given: Any, **named: Any) -> Any:
             what, seat = described(*given)
             call = partial(real, *given, **named)
-            if not what or (victim == "server" and not seat) or next(numbers) != fatal:
+            if (
+                not (what and re.search(chosen, str(what)))
+                or (victim == "server" and not seat)
+                or next(numbers) != fatal
+            ):
                 return call()
             done = call() if moment == "after" else None
             print(f"killed {moment} effect {fatal}: {what} {seat}", flush=True)
@@ -63,7 +71,7 @@ def watch(fatal: int, moment: str, victim: str) -> None:
 
     if "backup" in sys.argv:
         wrap(os, "fsync", lambda _: ("fsync", ""))
-    if os.environ.get("COUNT_SEEDS"):
+    if chosen:
         wrap(SeedFiles, "_send", lambda _, __, instance, ___: ("upload", instance.seat))
         wrap(HostAccess, "carry_out", lambda _, __, changes: _seeding(changes))
     wrap(ShardCopier, "_receive", lambda _, step, *__: ("snapshot", step.node))

@@ -163,12 +163,12 @@ class SeedBoot:
             self.files.restart(seeds, seeded=True)
             seeding.await_all(self._topology, self.context)
         except ShardwrightError as error:
-            if error.code not in _NOT_LOADED:
-                raise
             supervisor, silent = self.context.supervisor, seeding.silent(self._topology, self.context)
+            if error.code not in _NOT_LOADED or not silent or not seeds.keys() >= set(silent):
+                raise
             words = "; ".join(f"{seat}: {supervisor.last_words(seat)}" for seat in silent if supervisor)
             self.files.restart(seeds, seeded=False)
-            return f"a server did not start with its snapshot ({words or error.message})"
+            return f"a server did not start with its snapshot ({words})"
         self.context.progress(ProgressEvent(Moment.FINISHED, "load the snapshots"))
         return ""
 

@@ -91,17 +91,18 @@ class SeedFiles:
 
     def _send(self, host: HostInspection, instance: Instance, parts: Iterable[bytes]) -> Change:
         """Return the change that checks what has arrived."""
-        digest, sizes = hashlib.sha256(), list[int]()
+        digest, size = hashlib.sha256(), 0
 
         def counted() -> Iterator[bytes]:
+            nonlocal size
             for part in parts:
                 digest.update(part)
-                sizes[:] = [sum(sizes) + len(part)]
+                size += len(part)
                 yield part
 
         script = f"{seed_library(host.blueprint_and_state[0])}\n{_line('seed_receive', instance)}"
         output = self.upload(host.spec, script, counted(), seconds=STALL_SECONDS)
-        sending = _call("send a snapshot to {}", "seed_check", instance, digest.hexdigest(), size=sum(sizes))
+        sending = _call("send a snapshot to {}", "seed_check", instance, digest.hexdigest(), size=size)
         if not output.ok:
             failure = explain_failure(" ".join(output.errors)[-300:] or "it ended without a message", sending)
             raise change_error(host.spec, failure, self.access.spec.security)
@@ -109,9 +110,8 @@ class SeedFiles:
 
 
 def _call(text: str, function: str, instance: Instance, *more: str, size: int = 0) -> Change:
-    return Change(
-        Seeding.FILES, text.format(instance.name), Seed((function, instance.data, instance.config, *more), size)
-    )
+    words = (function, instance.data, instance.config, *more)
+    return Change(Seeding.FILES, text.format(instance.name), Seed(words, size))
 
 
 def _line(function: str, instance: Instance) -> str:
