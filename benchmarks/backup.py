@@ -19,9 +19,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from redis.crc import key_slot
-from tests.integration.test_hosts_local import claimed
 from tests.kit.clusters import Lab, client, eventually, lab
-from tests.kit.environments import CANARY
+from tests.kit.environments import CANARY, Environment
 from tests.kit.ports import block
 from tests.kit.servers import Servers, bundled_binary
 
@@ -29,13 +28,19 @@ from .common import BenchmarkError, Spread, load, run, save, table, write_sectio
 
 SPEC = """\
 name: bench
-engine: valkey
+engine: {engine}
 spread: none
 hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
+persistence: {{aof: false, save: ["3600 1"]}}
+settings: {{repl-diskless-sync-delay: 0}}
 """
-SETTINGS = """\
-persistence: {aof: false, save: ["3600 1"]}
-settings: {repl-diskless-sync-delay: 0}
+DEPLOYED = """\
+ssh: {sudo: false}
+service_manager: direct
+user: ""
+bus_offset: 10
+paths: {base: ./base}
+security: {password: {env: SHARDWRIGHT_PASSWORD}}
 """
 EMPTY = "`shardwright deploy`, without data"
 SHARDWRIGHT = Path(sys.executable).with_name("shardwright")
@@ -81,7 +86,7 @@ def measured(keys: int, rounds: int) -> tuple[Figures, Figures]:
         block(1) as single,
         Servers(Path(name), single[:1], settings={"cluster-enabled": "no"}),
     ):
-        Path(name, "cluster.yml").write_text(SPEC.format(ports=made.ports) + SETTINGS, "utf-8")
+        Path(name, "cluster.yml").write_text(SPEC.format(engine="valkey", ports=made.ports), "utf-8")
         timed(SHARDWRIGHT, "apply", name, "--reports", f"{name}/reports")
         for first in range(0, keys, 5_000):
             client(single[0]).mset({f"k{n}": os.urandom(100) for n in range(first, min(keys, first + 5_000))})
@@ -110,12 +115,16 @@ def measured(keys: int, rounds: int) -> tuple[Figures, Figures]:
 
 def deployed(keys: int, *words: str) -> float:
     """The seconds of a command that makes a new cluster on this machine. It must get `keys`, and none by copying."""
-    with tempfile.TemporaryDirectory() as name, claimed(Path(name)) as local:
-        local.write(local.spec(SETTINGS))
-        ran = run((SHARDWRIGHT, *words), env=local.environ(), cwd=local.directory, limit=3600)
-        if ran.code or "keys are copied" in ran.text:
-            raise BenchmarkError(f"{words[0]}: {ran.text[-800:]}")
-        eventually(lambda: sum(client(port, CANARY).dbsize() for port in local.ports) == 2 * keys, "it has all keys")
+    with tempfile.TemporaryDirectory() as name, block(20) as free:
+        ports = list(free[:6])
+        site = Environment(Path(name), SPEC.format(engine="bundled", ports=ports) + DEPLOYED)
+        try:
+            ran = run((SHARDWRIGHT, *words), env=site.environ(), cwd=site.directory, limit=3600)
+            if ran.code or "keys are copied" in ran.text:
+                raise BenchmarkError(f"{words[0]}: {ran.text[-800:]}")
+            eventually(lambda: sum(client(port, CANARY).dbsize() for port in ports) == 2 * keys, "it has all keys")
+        finally:
+            site.shardwright("remove", ".", "--data", "confirm_data=bench")
     return ran.wall
 
 

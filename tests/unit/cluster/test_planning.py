@@ -85,6 +85,12 @@ def test_a_silent_node_is_named_with_its_zone_and_reason(version: str) -> None:
     assert raised.value.hint
 
 
+def test_new_replicas_of_large_shards_get_the_time_to_copy_them() -> None:
+    large = Observation({e: replace(v, keys=1, memory_used=10 * 2**30) for e, v in seen().views.items()}, {})
+    limits = [planned(observed, regrouped((0, 4), (1, 3))).phases[-1].limit for observed in (seen(), large)]
+    assert limits[0] < 100 < 1_000 < limits[1]
+
+
 def test_taking_a_last_replica_away_is_a_hazard_of_each_that_leaves() -> None:
     made = planned(seen(), regrouped((0, 4), (1, 3)))
     assert {h.code for h in made.hazards} == {"drops-last-replica"}

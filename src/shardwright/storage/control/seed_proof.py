@@ -44,7 +44,7 @@ class SeedProof:
             for database in load.databases:
                 send = sender(self.transport, seat, database)
                 _, keys = cast("tuple[bytes, list[bytes]]", send([("SCAN", 0, "COUNT", SCANNED)])[0])
-                sizes = zip(keys, send([("MEMORY", "USAGE", key) for key in keys]), strict=True)
+                sizes = zip(keys, send([("MEMORY", "USAGE", key, "SAMPLES", 0) for key in keys]), strict=True)
                 small = [key for key, size in sizes if isinstance(size, int) and size < LARGEST_SAMPLE]
                 seen, kinds = Counter[str](), dict[bytes, str]()
                 for key, kind in comparable_kinds(send, small).items():

@@ -21,6 +21,7 @@ from shardwright.modes.cluster.plan.lost_shards import abandoned_restores
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.setting_trials import BYTES_A_SECOND
 
 SEEDS = 3
 
@@ -59,7 +60,8 @@ def join_phases(
     """Make replicas, then join the shards. Only the last of these phases waits until the whole cluster is ok."""
     replicates, hazards = _replications(topology, state, assignment)
     joins = tuple(_between_shards(topology, state, assignment))
-    limit = 60.0 + len(topology.nodes)
+    copying = replicates or not all(node.view.primary_link_up for node in state.nodes.values())
+    limit = 60.0 + len(topology.nodes) + (_copy_seconds(state) if copying else 0)
     phases = []
     if replicates:
         until = Until.REPLICATING if joins else Until.WHOLE
@@ -101,7 +103,13 @@ def replicate_drained_phase(topology: Topology, state: ClusterState, assignment:
         primary_id = state.nodes[primary].id
         if member != primary and state.nodes[member].primary_id != primary_id:
             steps.append(Replicate(member, primary, primary_id))
-    return Phase("replicate", tuple(steps), Until.WHOLE, 60.0 + len(topology.nodes)) if steps else None
+    limit = 60.0 + len(topology.nodes) + _copy_seconds(state)
+    return Phase("replicate", tuple(steps), Until.WHOLE, limit) if steps else None
+
+
+def _copy_seconds(state: ClusterState) -> int:
+    """Seconds for a new replica to receive and load the largest data set."""
+    return 2 * max((n.view.memory_used for n in state.nodes.values() if n.view.keys), default=0) // BYTES_A_SECOND
 
 
 def _not_joined(topology: Topology, state: ClusterState) -> bool:
