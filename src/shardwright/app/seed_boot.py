@@ -8,7 +8,7 @@ restore. A run that finds them empties the servers and starts again, so there is
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import islice
 
@@ -91,7 +91,7 @@ class SeedBoot:
         views = seeding.await_all(self._topology, self.context).views
         if used := [seat for seat in nodes if seat not in marked and not seeding.is_new(views[seat])]:
             if marked:
-                self._leave(marked)
+                self._leave()
             return f"{used[0]} is not a new server"
         self._empty()
         seeds = seeding.choose_seeds(self._topology, self.source.backup.shards)
@@ -104,14 +104,14 @@ class SeedBoot:
         self.files.unmark(marked)
         return why
 
-    def _leave(self, marked: Collection[Seat]) -> None:
+    def _leave(self) -> None:
         """End a seed boot whose data must stay, because some marks are gone. What it lacks is left to be copied."""
         transport, backup = self.context.transport, self.source.backup
         self.form(self.context)
         shards = self.session.mode.settled_shards(transport)
         if any(SeedProof(backup, self._topology.nodes, transport).faults(shards)):
             ask(transport, note_keeper(shards), begin_restore(backup.name))
-        self.files.unmark(marked)
+        self.files.unmark(self._topology.nodes)
 
     def _empty(self) -> None:
         views = seeding.await_all(self._topology, self.context).views
