@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -134,6 +135,18 @@ def test_keys_in_slots_of_another_shard_are_left_out_by_copying(backups: Backups
     done = restore(local, folder, *engine())
     assert (done.proved, COPIED in done.err, "keys in slots that it does not own" in done.err) == (True,) * 3, done
     assert len(contents(local.ports[0], CANARY)) == sum(shard["counts"]["keys"] for shard in manifest["shards"][2:])
+
+
+@pytest.mark.long
+def test_keys_are_copied_if_no_server_has_room_for_a_whole_snapshot(backups: Backups, local: Local) -> None:
+    shaped(local, 6, 0)
+    local.write((local.directory / "cluster.yml").read_text().replace("settings: {", "settings: {maxmemory: 100mb, "))
+    manifest = backups.make(local.directory) / "manifest.json"
+    manifest.write_text(re.sub(r'"memory": \d+', f'"memory": {120 << 20}', manifest.read_text()))
+    done = restore(local, manifest.parent, *engine())
+    assert (done.proved, SEEDED in done.err) == (True, False), done
+    assert re.search(f"{COPIED}: .*maxmemory, has room for", done.err), done
+    assert_back(local, backups, 6)
 
 
 @pytest.mark.long
