@@ -6,6 +6,8 @@ import hashlib
 import json
 import os
 import re
+import signal
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,10 +15,12 @@ from pathlib import Path
 import pytest
 import redis
 from tests.engine.test_backup import PASSWORD, Site, engine, fill_in, program, run
-from tests.integration.test_hosts_local import Local, local
+from tests.integration.test_hosts_local import Local, local, read_until
 from tests.integration.test_rebuild_local import clients_at_the_door, killed_pyinfra
-from tests.kit.clusters import lab
+from tests.kit.clusters import eventually, lab
 from tests.kit.environments import CANARY, Result, client
+
+from shardwright.platforms.hosts.preflight import LEAST_FREE_KIB
 
 __all__ = ["local"]
 pytestmark = pytest.mark.engine
@@ -189,7 +193,7 @@ KILLS = {
     "tool": (
         *("1 after mark", "2 after upload", "1 after send", "1 after empty", "1 after RESET", "1 after ADDSLOTS"),
         *("1 after MEET", "1 after REPLICATE", "1 after MIGRATESLOTS", "3 after RESET", "1 after FUNCTION"),
-        *("1 before unmark", "1 after unmark"),
+        "1 before unmark",
     ),
     "server": ("1 after ADDSLOTS", "1 after REPLICATE", "1 after MIGRATESLOTS", "1 after FUNCTION"),
 }
@@ -213,20 +217,60 @@ def test_a_kill_at_each_kind_of_effect_serves_no_half(backups: Backups, local: L
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("lost", [False, True])
-def test_a_kill_between_the_removal_of_two_marks(backups: Backups, local: Local, lost: bool) -> None:
-    """The data can't be replaced any more. So it is proved again, and keys that are lost by then are copied."""
+@pytest.mark.parametrize("moment", ["before", "after"])
+def test_a_kill_while_marks_are_removed_mixes_no_backups(backups: Backups, local: Local, moment: str) -> None:
+    """The data can't be replaced any more. So only the same backup may go on, and keys that are lost by then are copied."""
     shaped(local, 4, 0)
     folder = backups.make(local.directory)
     words = local.words("restore", "--data", f"from_backup={folder}")[1:]
-    assert killed_pyinfra(local, "1", "before", "tool", words, SEED_EFFECTS="unmark").returncode == -9
-    next(local.base.rglob(f"{local.ports[1]}.seed")).unlink()
-    if lost:
-        one = client_of(local, local.ports[2])
-        assert one.delete(one.keys("k*1")[0]) == 1
+    assert killed_pyinfra(local, "1", moment, "tool", words, SEED_EFFECTS="unmark").returncode == -9
+    for mark in local.base.rglob(f"{local.ports[1]}.seed"):
+        mark.unlink()
+    one = client_of(local, local.ports[2])
+    assert one.delete(one.keys("k*1")[0]) == 1
+    other = restore(local, backups.make(local.directory / "other"), *engine())
+    assert (other.code, "[restore-unfinished]" in other.err) == (4, True), other
     done = restore(local, folder, *engine())
-    assert (done.proved, COPIED in done.err) == (True, lost), done
+    assert (done.proved, COPIED in done.err) == (True, True), done
     assert_back(local, backups, 4)
+
+
+@pytest.mark.long
+def test_a_server_that_restarts_fails_the_proof(backups: Backups, local: Local) -> None:
+    """It has all keys again, but the counts could not have shown the loss of keys with a time to live."""
+    shaped(local, 4, 0)
+    run = local.start("restore", "--data", f"from_backup={backups.make(local.directory)}")
+    read_until(run, "join the seeds: done")
+    run.send_signal(signal.SIGSTOP)
+    service = local.base / f"prefix/{local.name}/shardwright-service"
+    subprocess.run([service, "restart", str(local.ports[0])], check=True, capture_output=True, timeout=120)
+    eventually(
+        lambda: {client_of(local, p).cluster("info")["cluster_state"] for p in local.ports} == {"ok"}, "all serve"
+    )
+    run.send_signal(signal.SIGCONT)
+    assert f"here:{local.ports[0]} has restarted" in run.communicate(timeout=240)[1]
+    assert run.returncode == 5
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a small disk")
+def test_keys_are_copied_if_a_disk_has_no_room_for_a_snapshot(backups: Backups, local: Local) -> None:
+    shaped(local, 4, 0, "persistence: {aof: false, save: []}")
+    with backups.site.clients() as source:
+        source.set("large", os.urandom((LEAST_FREE_KIB + 2048) * 1024))
+        folder = backups.make(local.directory)
+        source.delete("large")
+    (data := local.base / "data").mkdir(parents=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={LEAST_FREE_KIB + 1024}k", "tmpfs", data], check=True)
+    try:
+        done = restore(local, folder, *engine())
+        assert (done.proved, COPIED in done.err, "No space left" in done.err) == (True, True, True), done
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as restored:
+            assert restored.delete("large") == 1
+        assert_back(local, backups, 4)
+    finally:
+        local.end()
+        subprocess.run(["umount", data], check=True)
 
 
 @pytest.mark.long

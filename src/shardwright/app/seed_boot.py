@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from shardwright.app import restore
-from shardwright.app.data_access import note_keeper
+from shardwright.app.data_access import note_keeper, unfinished_restore
 from shardwright.app.environment import Environment
 from shardwright.app.session import Session
 from shardwright.engines import Version, VersionRange
@@ -30,7 +30,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.seed_files import SeedFiles
-from shardwright.server.commands import FLUSH_FUNCTIONS, begin_restore, load_function
+from shardwright.server.commands import END_RESTORE, FLUSH_FUNCTIONS, begin_restore, load_function
 from shardwright.storage.control.ask_servers import ask, read_functions
 from shardwright.storage.control.restore_keys import failed
 from shardwright.storage.control.seed_proof import SeedProof
@@ -102,15 +102,25 @@ class SeedBoot:
             if why := self._boot(seeds):
                 self._empty()
         self.files.unmark(marked)
+        if not why:
+            self._end()
         return why
 
+    def _end(self) -> None:
+        """Delete the restore marker. It outlives the marks, so a run that is killed between them leaves its name."""
+        shards = self.session.mode.settled_shards(self.context.transport)
+        keeper = note_keeper(shards)
+        ask(self.context.transport, keeper, END_RESTORE)
+        saves = restore.snapshots_needed(self.session, [shard for shard in shards if shard.primary == keeper])
+        restore.save(saves, self.source.backup, self.context)
+
     def _leave(self) -> None:
-        """End a seed boot whose data must stay, because some marks are gone. What it lacks is left to be copied."""
-        transport, backup = self.context.transport, self.source.backup
+        """End a seed boot whose data must stay, because some marks are gone. Copying the keys completes and proves it."""
+        transport = self.context.transport
         self.form(self.context)
         shards = self.session.mode.settled_shards(transport)
-        if any(SeedProof(backup, self._topology.nodes, transport).faults(shards)):
-            ask(transport, note_keeper(shards), begin_restore(backup.name))
+        if not unfinished_restore(shards, transport):
+            ask(transport, note_keeper(shards), begin_restore(self.source.backup.name))
         self.files.unmark(self._topology.nodes)
 
     def _empty(self) -> None:
@@ -133,7 +143,10 @@ class SeedBoot:
         context, transport, backup = self.context, self.context.transport, self.source.backup
         proof = SeedProof(backup, self._topology.nodes, transport)
         loaded = [ShardState(one.shard, one.slots, 0, seat, ()) for seat, one in seeds.items()]
-        if why := self._load(seeds) or next(proof.faults(loaded), ""):
+        if why := self._load(seeds):
+            return why
+        proof.note_processes()
+        if why := next(proof.faults(loaded), ""):
             return why
         functions = {name: code for seat in seeds for name, code in read_functions(transport, seat).items()}
         seeding.join_seeds(self._topology, seeds, context)
@@ -145,19 +158,25 @@ class SeedBoot:
                 raise
             return error.message
         shards = self.session.mode.settled_shards(transport)
+        ask(transport, note_keeper(shards), begin_restore(backup.name))
         for shard in shards:
             ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
         restore.save(restore.snapshots_needed(self.session, shards), backup, context)
-        faults = list(islice(proof.faults(shards), 5))
+        faults = list(islice(proof.faults(shards, marked=True), 5))
         lacking = (s.primary for s in shards if read_functions(transport, s.primary) != functions)
         if faults := [*faults, *(f"{seat} lacks functions" for seat in lacking)]:
             raise failed(f"the restore is not complete: {'; '.join(faults)}")
         return ""
 
     def _load(self, seeds: Mapping[Seat, ShardSnapshot]) -> str:
-        """Make the seeds load their snapshots. If one can't, return its words; all are empty again then."""
+        """Make the seeds load their snapshots. If one can't, or lacks disk space, return why; all are empty then."""
         limit = BandwidthLimit(self.context.clock, self.context.bytes_per_second)
-        self.files.send(seeds, lambda seat: self._parts(seat, seeds[seat], limit))
+        try:
+            self.files.send(seeds, lambda seat: self._parts(seat, seeds[seat], limit))
+        except ShardwrightError as error:
+            if error.code != "disk-full":
+                raise
+            return error.message
         self.context.progress(ProgressEvent(Moment.STARTED, "load the snapshots"))
         try:
             self.files.restart(seeds, seeded=True)

@@ -32,11 +32,16 @@ class SeedProof:
     seats: Sequence[Seat]
     transport: Transport
     _evicted: dict[str, int] = field(init=False)
+    _processes: dict[Seat, str] = field(default_factory=dict)
     _samples: dict[tuple[int, bytes], tuple[str, Value]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Note what the servers have evicted in earlier runs."""
         self._evicted = {info.get("run_id", ""): number(info, "evicted_keys") for info in self._infos().values()}
+
+    def note_processes(self) -> None:
+        """From now on, a restart is a fault: it may lose keys with a time to live, and no count would show that."""
+        self._processes = {seat: info.get("run_id", "") for seat, info in self._infos().items()}
 
     def take_samples(self, seeds: Iterable[Seat]) -> None:
         """Read some small values of each type. The seeds must have formed a cluster."""
@@ -53,8 +58,8 @@ class SeedProof:
                         kinds[key] = kind
                 self._samples |= {(database, k): (kinds[k], value) for k, value in read_values(send, kinds).items()}
 
-    def faults(self, shards: Sequence[ShardState]) -> Iterator[str]:
-        """Yield a text for each difference between the primaries of `shards` and the backup."""
+    def faults(self, shards: Sequence[ShardState], *, marked: bool = False) -> Iterator[str]:
+        """Yield each difference between the primaries of `shards` and the backup. `marked`: the restore marker exists."""
         owned = {shard.primary: shard.slots for shard in shards}
         counts = count_keys(owned, read_loads(self.transport, owned), self.transport, SECONDS)
         differing = list(self._differing(shards))
@@ -63,6 +68,8 @@ class SeedProof:
         for seat, info in infos.items():
             if number(info, "evicted_keys") > self._evicted.get(info.get("run_id", ""), 0):
                 yield f"{seat} has evicted keys"
+            if self._processes.get(seat) not in (None, info.get("run_id", "")):
+                yield f"{seat} has restarted"
         for seat, found in counts.items():
             if isinstance(found, Silence):
                 yield f"{seat} does not answer: {found.detail}"
@@ -71,7 +78,8 @@ class SeedProof:
             elif not fields:  # a hash ends with its last field, although it has no time to live itself
                 yield from self._short_slots(seat, found)
         expiring = sum(load.expiring for load in loads.values())
-        lasting, wanted = sum(load.keys for load in loads.values()) - expiring, self.backup.keys - self.backup.expiring
+        lasting = sum(load.keys for load in loads.values()) - expiring - marked
+        wanted = self.backup.keys - self.backup.expiring
         if not wanted - fields <= lasting <= wanted:
             yield f"there are {lasting:,} keys without a time to live, wanted {wanted:,}"
         if expiring > self.backup.expiring:

@@ -62,8 +62,8 @@ def await_all(topology: Topology, context: RunContext) -> ClusterState:
 
 
 def silent(topology: Topology, context: RunContext) -> list[Seat]:
-    """The nodes on whose ports nothing listens now."""
-    return [seat for seat, one in read_state(topology, context.transport).silences.items() if one.reason == "refused"]
+    """The nodes that give no view now. One that fails to load may be loading again, after a restart by its unit."""
+    return [*read_state(topology, context.transport).silences]
 
 
 def reset(topology: Topology, views: Sequence[NodeView], context: RunContext) -> None:
