@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 import redis
@@ -16,9 +17,12 @@ from tests.kit.stale_readers import stale_readers
 from shardwright.app.deploy import deploy
 from shardwright.app.environment import load
 from shardwright.app.platforms import open_platform
+from shardwright.app.restore_lost import prepare
 from shardwright.app.session import Options, Session
 from shardwright.errors import ShardwrightError
+from shardwright.model.plan import Phase
 from shardwright.model.run import Command
+from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.storage.control.restore_keys import HiddenKeyWriter
 
 pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("short_ban")]
@@ -52,10 +56,10 @@ def lose(site: Site, *slots: int) -> list[int]:
 def restore(site: Site, *allow: str, backups: bool = True) -> set[str]:
     """Deploy with the backups. Returns the codes of the findings."""
     here, server = site.directory, site.made.servers[0].binary
-    options = Options(
-        ("loses-shard", *allow), reports=here, lost_from=here / "sets" if backups else None, server=server
-    )
-    with open_platform(load(here / "cluster.yml"), lock=True, restart=False, say=print) as (there, platform):
+    environment, options = load(here / "cluster.yml"), Options(("loses-shard", *allow), reports=here, server=server)
+    if backups:
+        options = prepare(environment, here / "sets", options)
+    with open_platform(environment, lock=True, restart=False, say=print) as (there, platform):
         report = deploy(Session(there, platform, Command.DEPLOY, options)).report
     assert report.healthy, report
     return {finding.code for finding in report.findings}
@@ -65,7 +69,7 @@ def assert_comes_back(site: Site, *slots: int) -> None:
     site.clients().set("{b}newer", 1)  # in slot 3300, which stays
     keys = site.clients().dbsize(target_nodes="primaries")
     with stale_readers(lose(site, *slots), PASSWORD, KEYS) as seen:
-        assert "restored" in restore(site)
+        assert {"restored", "stay-forgotten"} <= restore(site)
         eventually(lambda: seen["right"] > 0, "clients read the restored keys")
     assert (seen["wrong"], seen["refused"] > 0) == (0, True)
     with site.clients() as clients:
@@ -93,6 +97,36 @@ def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
 def test_two_lost_shards_come_back_together(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, 5, replicas=0, password=PASSWORD, binary=binary) as made:
         assert_comes_back(saved(Site(made, tmp_path, "lost", replicas=0)), 8_000, 16_000)
+
+
+@pytest.mark.long
+@each_release
+@pytest.mark.parametrize("phase", ["give up lost shards", "assign slots"])
+def test_a_new_primary_restarts_with_all_keys(
+    tmp_path: Path, binary: Path, phase: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It takes only the slots that have keys. A second new primary keeps running."""
+    with lab(tmp_path, 5, replicas=0, password=PASSWORD, binary=binary) as made:
+        site = saved(Site(made, tmp_path, "lost", replicas=0))
+        keys, ports = site.clients().dbsize(target_nodes="primaries"), lose(site, 8_000, 16_000)
+        carry_out = PhaseRunner.carry_out
+
+        def stop(runner: PhaseRunner, planned: Phase, *more: Any, **named: Any) -> object:
+            if planned.name == phase:
+                raise InterruptedError
+            return carry_out(runner, planned, *more, **named)
+
+        with stale_readers(ports, PASSWORD, KEYS) as seen:
+            with monkeypatch.context() as patch, pytest.raises(InterruptedError):  # noqa: PT012
+                patch.setattr(PhaseRunner, "carry_out", stop)
+                restore(site)
+            (server,) = (server for server in made.servers if server.port == ports[1])
+            server.kill()
+            server.start()
+            restore(site)
+        with site.clients() as clients:
+            assert clients.mget_nonatomic([*KEYS]) == [value.encode() for value in KEYS.values()]
+            assert (clients.dbsize(target_nodes="primaries"), seen["wrong"]) == (keys, 0)
 
 
 @pytest.mark.long

@@ -92,6 +92,11 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     lab.stop(one, other)
     lab.reset(one, other)
     assert "no member of shard-2 owns slots" in site.shardwright("status", ".").out
+    refused = site.shardwright("restore", ".", "--from", str(torn), "--allow", "loses-shard")
+    assert "[backup-damaged]" in refused.err, refused
+    said = site.shardwright("restore", ".", "--from", "sets", "--allow", "loses-shard", "--dry").err
+    assert f"would restore the lost shards from sets/{good.name}" in said
+    assert site.untouched(*(host for host in hosts if host not in (one, other)))
     said = succeed(site, "restore . --from sets --allow loses-shard")
     assert TOOK.search(said)
     assert_back(one, 6, KEYS | newer)

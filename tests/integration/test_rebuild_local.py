@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -11,6 +10,7 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -184,11 +184,33 @@ def lose_a_shard(local: Local) -> list[int]:
     return ports
 
 
+def assert_restored(local: Local, done: subprocess.CompletedProcess[str]) -> None:
+    assert done.returncode == 0, done.stdout + done.stderr
+    with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as cluster:
+        assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
+    assert {client("127.0.0.1", port).fcall_ro("greet", 0) for port in local.ports} == {"hello"}
+
+
+def test_a_bad_backup_or_sentinels_stop_a_restore_of_lost_shards_before_the_hosts(tmp_path: Path) -> None:
+    (tmp_path / "sets").mkdir()
+    with claimed(tmp_path) as local:
+        refused = local.shardwright(*COMMAND, "--allow", "loses-shard")
+        assert ("[backup-incomplete]" in refused.err, local.base.exists()) == (True, False), refused
+    with block(3) as ports:
+        made = Deployment(tmp_path, ports)
+        made.write(made.spec())
+        try:
+            refused = made.shardwright(*COMMAND, "--allow", "loses-shard")
+            assert ("only one shard" in refused.err, made.base.exists()) == (True, False), refused
+        finally:
+            made.end()
+
+
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("victim", ["tool", "server"])
 def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, victim: str) -> None:
-    """Each run starts from what the last one left."""
+    """Each run starts from what the last one left. If that needs the effect no more, the shard is lost again."""
     with claimed(tmp_path) as local:
         del local.ports[3:]
         settings = "settings: {repl-diskless-sync-delay: 0, cluster-node-timeout: 5000}"
@@ -198,17 +220,20 @@ def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, vi
         assert local.shardwright("backup", ".", "--to", "sets").code == 0
         data = ("from_backup=sets", "allow=loses-shard", f"server={bundled_binary()}")
         words = local.words("restore", *(word for value in data for word in ("--data", value)))[1:]
-        kills = ""
-        with stale_readers(lose_a_shard(local), CANARY, KEYS) as seen:
-            for turn in range(60):
-                gone = len(re.findall("killed after.*FUNCTION", kills)) if victim == "tool" else 0  # not repeated
-                done = killed_pyinfra(local, str(turn // 2 + 1 - gone), ("before", "after")[turn % 2], victim, words)
-                kills += done.stdout
+        (port,) = lose_a_shard(local)
+        effects = ("1:MEET", "1:CONFIG", "1:FUNCTION", "1:FLUSHALL", "1:keys", "2:CONFIG")
+        effects += (f"1:FORGET.*:{local.ports[0]}", "1:ADDSLOTSRANGE")
+        with stale_readers([port], CANARY, KEYS) as seen:
+            for effect, moment in product(effects, ("before", "after")):
+                done = killed_pyinfra(local, effect, moment, victim, words)
                 if " effect " not in done.stdout:
-                    break
-            assert done.returncode == 0, done.stdout + done.stderr
-            eventually(lambda: seen["right"] >= 200, "clients read the restored keys")
-        assert (seen["wrong"], "FLUSHALL" in kills, "ADDSLOTSRANGE" in kills) == (0, True, True)
-        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as cluster:
-            assert cluster.mget_nonatomic([*KEYS]) == [*KEYS.values()]
+                    assert_restored(local, done)
+                    lose_a_shard(local)
+                    done = killed_pyinfra(local, effect, moment, victim, words)
+                assert " effect " in done.stdout, done.stderr
+                if (effect, moment, victim) == ("1:MEET", "before", "tool"):
+                    told = local.shardwright(*COMMAND, "--allow", "loses-shard", "--dry")
+                    assert (told.code, "restore the keys of 5,461 slots" in told.err) == (0, True), told
+            assert_restored(local, killed_pyinfra(local, "0", "after", victim, words))
+        assert (seen["wrong"], seen["right"] > 0, seen["refused"] > 0) == (0, True, True)
         assert local.run("drift").code == 0

@@ -1,10 +1,12 @@
 """Runs a backup or a restore, and kills it, or a server, right before or after one of its effects.
 
-    python -m tests.kit.killed_backup NUMBER before|after tool|server shardwright|pyinfra ARGUMENTS...
+    python -m tests.kit.killed_backup NUMBER[:PATTERN] before|after tool|server shardwright|pyinfra ARGUMENTS...
 
 Effects of a backup: a snapshot is sent, a file is written to its disk. Effects of a restore: its note, a batch of keys,
 functions, a change of users. The first effect has the number 1. With `server`, only effects on servers count, and
-that server is killed.
+that server is killed. With a pattern, only effects whose description matches it count.
+
+In a restore of lost shards, waits for a dead server and for the ban on forgotten nodes are shortened.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ import runpy
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import count
 from typing import Any
 
@@ -32,25 +34,32 @@ _OF_LOST_SHARDS = {
 }
 
 
-def watch(fatal: int, moment: str, victim: str) -> None:
+def watch(fatal: int, pattern: str, moment: str, victim: str) -> None:
     """Number the effects of this process."""
     from shardwright.adapters.resp import RespTransport
+    from shardwright.modes.cluster.control import run
     from shardwright.storage.control.copy_shard import ShardCopier
-    from shardwright.storage.control.restore_keys import StreamKeyWriter
+    from shardwright.storage.control.restore_keys import HiddenKeyWriter, StreamKeyWriter
 
     numbers = count(1)
-    counted = _COUNTED | _OF_LOST_SHARDS if "allow=loses-shard" in sys.argv else _COUNTED
+    lost = "allow=loses-shard" in sys.argv
+    counted = _COUNTED | _OF_LOST_SHARDS if lost else _COUNTED
+    if lost:
+        run.BAN = 0.0
 
     def wrap(owner: object, name: str, described: Callable[..., tuple[object, object]]) -> None:
         real = getattr(owner, name)
 
         def watched(*given: Any) -> Any:
             what, seat = described(*given)
-            if not what or (victim == "server" and not seat) or next(numbers) != fatal:
+            counts = what and (seat or victim == "tool") and re.search(pattern, f"{what} {seat}")
+            if not counts or next(numbers) != fatal:
                 return real(*given)
             done = real(*given) if moment == "after" else None
             print(f"killed {moment} effect {fatal}: {what} {seat}", flush=True)
             os.kill(listener(str(seat)) if victim == "server" else os.getpid(), signal.SIGKILL)
+            if lost:
+                hurry()
             return done if moment == "after" else real(*given)
 
         setattr(owner, name, watched)
@@ -58,8 +67,22 @@ def watch(fatal: int, moment: str, victim: str) -> None:
     if "backup" in sys.argv:
         wrap(os, "fsync", lambda _: ("fsync", ""))
     wrap(ShardCopier, "_receive", lambda _, step, *__: ("snapshot", step.node))
-    wrap(StreamKeyWriter, "write", lambda writer, *_: ("keys", writer.shard.primary))
-    wrap(RespTransport, "_ask_one", lambda _, lane, batch, __: ({c[:2] for c in batch} & counted, lane[0]))
+    for kind in (StreamKeyWriter, HiddenKeyWriter):
+        wrap(kind, "write", lambda writer, *_: ("keys", writer.shard.primary))
+    wrap(RespTransport, "_ask_one", lambda _, lane, batch, __: (_commands(batch) & counted, lane[0]))
+
+
+def _commands(batch: Sequence[tuple[object, ...]]) -> set[tuple[object, ...]]:
+    """The first words of each command. A transaction reads or writes hidden keys, and is no effect of its own."""
+    return set() if ("MULTI",) in batch else {command[:2] for command in batch}
+
+
+def hurry() -> None:
+    """Let the run's time pass faster from now on."""
+    from shardwright.adapters.clock import RealClock
+
+    now, began = RealClock.now, RealClock().now()
+    RealClock.now = lambda self: began + 30 * (now(self) - began)  # type: ignore[method-assign]
 
 
 def listener(seat: str) -> int:
@@ -72,7 +95,8 @@ if __name__ == "__main__":
     _, number, when, whom, *sys.argv = sys.argv
     if sys.argv[0] == "pyinfra":
         __import__("gevent.monkey").monkey.patch_all()  # as pyinfra does, before all other imports
-    watch(int(number), when, whom)
+    number, _, wanted = number.partition(":")
+    watch(int(number), wanted, when, whom)
     if sys.argv[0] == "pyinfra":
         runpy.run_module("pyinfra", run_name="__main__")
     else:

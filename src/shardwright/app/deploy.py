@@ -28,10 +28,10 @@ def deploy(session: Session) -> Done:
     """
 
     def work(context: RunContext, told: Iterable[Finding]) -> RunResult:
-        if (backups := session.options.lost_from) is not None:
+        if (source := session.options.lost_from) is not None:
             from shardwright.app.restore_lost import restore_lost  # most deploys don't need its imports
 
-            told = (*told, *restore_lost(session, context, backups))
+            told = (*told, *restore_lost(session, context, source))
             context = replace(context, allowed={*context.allowed} - {"loses-shard"})  # else it would be served empty
         return session.mode.deploy(context, extra_findings=told, saved_plan=session.options.saved_plan)
 

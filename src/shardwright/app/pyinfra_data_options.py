@@ -30,7 +30,6 @@ def read_options(options: Options, given: Mapping[str, object]) -> Options:
         even_primaries=run_options.read_switch("rebalance_primaries", given.get("rebalance_primaries", "no")),
         identity=read_path(given, "identity"),
         signers=read_path(given, "signers"),
-        lost_from=read_path(given, "from_backup") if "loses-shard" in allow else None,
         server=read_path(given, "server"),
     )
 

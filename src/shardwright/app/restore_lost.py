@@ -6,20 +6,23 @@ The other shards keep their data. `modes.cluster.control.refill` keeps clients f
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import reduce
-from operator import sub
+from dataclasses import replace
+from functools import partial, reduce
+from operator import or_, sub
 from pathlib import Path
 
 from shardwright.app import restore
+from shardwright.app.environment import Environment
 from shardwright.app.local_engine import local_engine
-from shardwright.app.session import Session
+from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Phase, RestoreSlots, Until
+from shardwright.model.plan import worded
 from shardwright.model.report import Finding, Severity
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.cluster.control.refill import plan_refill, refill
+from shardwright.model.slots import SlotSet, slot_of
+from shardwright.modes.cluster.control.refill import Refill, plan_refill, refill
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
 from shardwright.server.commands import FLUSH_ALL
@@ -28,29 +31,51 @@ from shardwright.storage.control.backup_directory import find_set
 from shardwright.storage.control.restore_keys import HiddenKeyWriter, failed
 from shardwright.storage.control.restore_proof import differing_samples, missing_data, require_none
 from shardwright.storage.control.set_reader import SetReader
+from shardwright.storage.control.snapshot_keys import read_keys
+from shardwright.storage.control.snapshot_server import loaded_snapshot
+
+CONSENT = "loses-shard"
+NOTHING_LOST = "no shard lacks its keys, so there are none to write"
 
 
-def restore_lost(session: Session, context: RunContext, place: Path) -> tuple[Finding, ...]:
-    """Restore the slots that have lost all copies from the set in `place` (see `find_set`). A deploy must follow.
+def prepare(environment: Environment, place: Path, options: Options) -> Options:
+    """Choose the backup (see `find_set`), check its files, and add it to the options of a deploy. Contacts no host.
 
     Raises:
-        ShardwrightError: see `open_set`, `plan_refill` and `refill`; or a key could not be written.
+        ShardwrightError: the servers have Sentinels, there is no complete backup, or see `open_set`.
     """
-    spec, mode, transport = session.environment.spec, session.mode, context.transport
-    if not isinstance(mode, ClusterMode):
-        raise PlanError("option-refused", "with Sentinels, there is only one shard", hint="leave out loses-shard")
-    source = restore.open_backup(find_set(place, spec.name), session.options)
-    made = plan_refill(mode.topology, context)
+    if environment.spec.sentinel is not None:
+        raise PlanError("option-refused", "with Sentinels, there is only one shard", hint=f"leave out {CONSENT}")
+    return replace(options, lost_from=restore.open_backup(find_set(place, environment.spec.name), options))
+
+
+def announcement(source: SetReader) -> str:
+    """Return what a dry run can say without the servers."""
+    return f"would restore the lost shards from {source.folder}, made {source.backup.made}"
+
+
+def preview(session: Session, source: SetReader) -> tuple[str, ...]:
+    """Return the steps of `restore_lost`, in words. Changes nothing. For errors, see there."""
+    with session.context() as context:
+        session.find_servers(context.progress)
+        made = _plan(session, context, source)
+    needs = (f"needs --allow {hazard.code}: {hazard.message}" for hazard in made.hazards)
+    return (*worded((*made.before, made.restore, *made.after)), *needs) or (NOTHING_LOST,)
+
+
+def restore_lost(session: Session, context: RunContext, source: SetReader) -> tuple[Finding, ...]:
+    """Restore the slots that have lost all copies. A deploy must follow.
+
+    Raises:
+        ShardwrightError: see `plan_refill` and `refill`; or a key could not be written.
+    """
+    spec, transport, made = session.environment.spec, context.transport, _plan(session, context, source)
     if not made.shards:
+        refill(made, context, tuple, tuple)
         hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from DIRECTORY --shard NAME"
-        return (Finding("not-restored", Severity.WARNING, spec.name, "no shard is lost, so no key was written", hint),)
-    for shard in made.shards:
-        if lacking := reduce(sub, (one.slots for one in source.backup.shards), shard.slots):
-            hint = f"use another backup: shardwright backup list {source.folder.parent}"
-            raise PlanError("backup-damaged", f"{source.folder} lacks the lost slots {lacking}", hint=hint)
+        return (Finding("not-restored", Severity.WARNING, spec.name, NOTHING_LOST, hint),)
     if refusal := missing_consent(made.hazards, context.allowed, "the restore"):
         raise refusal
-    restore.require_memory(session, source.backup.shards, made.shards, transport)
     before = restore.primaries(made.shards, transport)
 
     def check() -> None:
@@ -63,13 +88,38 @@ def restore_lost(session: Session, context: RunContext, place: Path) -> tuple[Fi
     return *done, *restore.omissions(source, spec)
 
 
+def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
+    assert isinstance(session.mode, ClusterMode)
+    made = plan_refill(session.mode.topology, context, partial(_has_keys, source, session.options.server))
+    if made.shards:
+        _require_slots(source, reduce(or_, (shard.slots for shard in made.shards)))
+        restore.require_memory(session, source.backup.shards, made.shards, context.transport)
+    return made
+
+
+def _require_slots(source: SetReader, slots: SlotSet) -> None:
+    if lacking := reduce(sub, (one.slots for one in source.backup.shards), slots):
+        hint = f"use another backup: shardwright backup list {source.folder.parent}"
+        raise PlanError("backup-damaged", f"{source.folder} lacks the lost slots {lacking}", hint=hint)
+
+
+def _has_keys(source: SetReader, server: Path | None, slots: SlotSet) -> bool:
+    """Whether the backup has keys in these slots. Its manifest can't tell: it counts no keys that expire."""
+    _require_slots(source, slots)
+    with local_engine(server) as program:
+        for snapshot in source.backup.shards:
+            if wanted := snapshot.slots & slots:
+                with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
+                    if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
+                        return True
+    return False
+
+
 def _write(
     session: Session, context: RunContext, source: SetReader, shards: Sequence[ShardState], check: Callable[[], None]
 ) -> None:
     """Replace the keys of the new primaries, and prove the result."""
     transport, backup = context.transport, source.backup
-    steps = tuple(RestoreSlots(shard.primary, shard.slots) for shard in shards)
-    context.record.extend([Phase("restore", steps, Until.LOADED, 0.0)])
     for shard in shards:
         ask(transport, shard.primary, FLUSH_ALL)
     writers = [HiddenKeyWriter(shard, transport, check=check) for shard in shards]

@@ -44,6 +44,7 @@ from shardwright.report import ledger
 if TYPE_CHECKING:
     from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal
     from shardwright.modes.replication.control.tls_change import TlsChange
+    from shardwright.storage.control.set_reader import SetReader
 
 CONNECT_SECONDS = 15.0
 
@@ -62,8 +63,8 @@ class Options:
         reports: directory of the records, on the control machine.
         identity: the private key that decrypts backups.
         signers: the keys that are trusted to sign backups; None: backups need no signature.
-        lost_from: the backups from which a deploy restores lost shards; None: it restores none.
-        server: the program on this machine that reads their snapshots; None: the bundled engine.
+        lost_from: the backup from which a deploy restores lost shards; None: it restores none.
+        server: the program on this machine that reads snapshots; None: the bundled engine.
     """
 
     allow: tuple[str, ...] = ()
@@ -75,7 +76,7 @@ class Options:
     reports: Path = Path("reports")
     identity: Path | None = None
     signers: Path | None = None
-    lost_from: Path | None = None
+    lost_from: SetReader | None = None
     server: Path | None = None
 
 

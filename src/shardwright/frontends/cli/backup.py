@@ -214,7 +214,7 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     options = read_options(Options(), given)
     began = time.monotonic()
     deploys = shard is None and CONSENT not in options.allow
-    if options.lost_from is not None and not deploys:
+    if "loses-shard" in options.allow and not deploys:
         raise click.UsageError(f"--allow loses-shard finds the lost shards itself: leave out --shard and {CONSENT}")
     if deploys:
         if "adopts-mount" in options.allow and not dry:

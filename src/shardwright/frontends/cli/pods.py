@@ -45,12 +45,25 @@ def deploy_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Seq
     with unchanged():
         given = _given(data, (*_DEPLOY, *_RESTORE), limits)
         options = read_options(Options(reports=Path(given.get("reports", "reports"))), given)
-    if "from_backup" in given and options.lost_from is None:
+    if "from_backup" in given and "loses-shard" in options.allow:
+        options = _with_lost_shards(environment, Path(given["from_backup"]), options, dry=dry)
+    elif "from_backup" in given:
         _rebuild_pods(environment, given, options, dry=dry)
     if dry:
         click.get_current_context().invoke(plan, environment=environment, full=True, even=options.even_primaries)
         sys.exit(0)
     run(environment, Command.DEPLOY, False, options, deploy, restart=True)
+
+
+def _with_lost_shards(environment: str, place: Path, options: Options, *, dry: bool) -> Options:
+    """Adds the backup to the options, before any object is changed."""
+    from shardwright.app.restore_lost import announcement, prepare
+
+    with unchanged():
+        options = prepare(read_environment(find_file(environment)), place, options)
+    if dry and options.lost_from is not None:
+        click.echo(f"{announcement(options.lost_from)}; without that, the plan would be:")
+    return options
 
 
 def _rebuild_pods(environment: str, given: Mapping[str, str], options: Options, *, dry: bool) -> NoReturn:

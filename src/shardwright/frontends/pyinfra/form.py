@@ -122,6 +122,10 @@ def _show_plan(run: Run) -> None:
     """Prints the plan for the cluster and its price, as far as the servers run already."""
     _warn(run)
     later = f"{placement_text(run.session.mode.placement)}The cluster's plan can be shown once its servers run."
+    if (source := run.options.lost_from) is not None:
+        from shardwright.app import restore_lost  # most deploys don't need its imports
+
+        print(restore_lost.announcement(source), file=sys.stderr)
     if run.errors or (run.hosts and all(r.state is None for r in run.hosts.values())):
         print(later, file=sys.stderr)
         return
@@ -132,5 +136,9 @@ def _show_plan(run: Run) -> None:
         if not expected and error.code != "pods-missing":
             raise
         print(later, file=sys.stderr)  # servers are silent because their hosts are not ready
+        return
+    if source is not None:  # the ordinary plan would serve the lost slots without keys
+        steps = restore_lost.preview(run.session, source)
+        print(*steps, "Then a deploy does the rest, such as adding replicas.", sep="\n", file=sys.stderr)
         return
     print(plan_text(seen.made, seen.price, full=True), end="", file=sys.stderr)

@@ -125,13 +125,16 @@ def _prepare_backup(run: Run, given: Mapping[str, object]) -> None:
 
 def _prepare_restore(run: Run, given: Mapping[str, object], limit: Sequence[Host] | None) -> None:
     """Chooses the backup, and keeps clients out until it is restored."""
-    from shardwright.app.rebuild import prepare  # most runs don't need its imports
+    from shardwright.app import restore_lost  # most runs don't need their imports
+    from shardwright.app.rebuild import prepare
 
     if limit is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
     if "plan" in given:
         raise PlanError("option-refused", "a saved plan does not cover a restore", hint="leave out plan")
-    if run.options.lost_from is None:
+    if restore_lost.CONSENT in run.options.allow:
+        run.options = restore_lost.prepare(run.environment, _directory(given, "from_backup"), run.options)
+    else:
         run.rebuild = prepare(run.environment, _directory(given, "from_backup"), run.options)
         run.use(run.rebuild.closed)
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Forget, Phase, Plan, Until
+from shardwright.model.plan import Forget, Phase, Plan, Until, steps_of
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.applied_phases import PhaseRecord
@@ -52,7 +52,7 @@ class Outcome:
         state: the last state that was read.
         first: the first plan.
         record: the phases that were carried out.
-        forgot: when each identity was forgotten, by the run's clock.
+        forgot: when each identity was forgotten, by the run's clock. It includes those of a restore before the loop.
         ages: which servers need a restart, and why.
     """
 
@@ -104,7 +104,8 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
     state = _with_outdated(topology, state, consented, context)
     made = plan(topology, state)
-    outcome = Outcome(topology, state, made, context.record, ages=known)
+    forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}
+    outcome = Outcome(topology, state, made, context.record, forgot, known)
     try:
         _phases(outcome, made, consented, context)
     except ShardwrightError as error:

@@ -3,18 +3,19 @@
 A new primary joins the cluster without slots, so it refuses clients. It keeps nothing on disk until it has all keys,
 because a server that starts with keys of unowned slots takes these slots. The lost owners are forgotten last. So if
 the run or a server is killed, no client sees a part of the data, and the next run starts again.
+
+A new primary that restarts with all keys takes only the slots that have some. Its epoch is the highest, so all nodes
+accept that. The next run finds no keys for the other slots in the backup, and leaves them to an ordinary plan.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import reduce
-from operator import sub
 
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import AddSlots, Configure, Hazard, Meet, Phase, Plan, SetEpoch, Until, steps_of
+from shardwright.model.plan import AddSlots, Configure, Hazard, Meet, Phase, Plan, RestoreSlots, SetEpoch, Until
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet
@@ -25,10 +26,9 @@ from shardwright.modes.cluster.control.databases import count_keys
 from shardwright.modes.cluster.control.observe import TIMEOUT, observe, refit
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
 from shardwright.modes.cluster.observation import Role
-from shardwright.modes.cluster.plan.form import prepare_phase
 from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.lost_shards import WHILE_RESTORING, give_up_lost_shards_phase, is_restoring
-from shardwright.modes.cluster.plan.refusals import leftover_ids, lost_owners, refuse_failing_disks, refuse_unsafe_state
+from shardwright.modes.cluster.plan.refusals import leftover_ids, refuse_failing_disks, refuse_unsafe_state
 from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -42,20 +42,27 @@ class Refill:
 
     Attributes:
         topology: fitted to the cluster. It also names the settings of `WHILE_RESTORING`, so that looks read them.
-        shards: the new primaries, each with the slots that it gets; empty if no slots are lost.
+        unowned: the slots without a living owner.
+        shards: the new primaries, each with the slots that it gets; empty if there are no keys to write.
         hazards: keys on these servers that do not come from an interrupted run.
         before, after: the phases around the writing of the keys.
     """
 
     topology: Topology
+    unowned: SlotSet
     shards: tuple[ShardState, ...] = ()
     hazards: tuple[Hazard, ...] = ()
     before: tuple[Phase, ...] = ()
     after: tuple[Phase, ...] = ()
 
+    @property
+    def restore(self) -> Phase:
+        """The phase between `before` and `after`, which the caller of `refill` carries out."""
+        return Phase("restore", tuple(RestoreSlots(s.primary, s.slots) for s in self.shards), Until.LOADED, 0.0)
 
-def plan_refill(topology: Topology, context: RunContext) -> Refill:
-    """Find the lost slots, and the servers for them. Changes nothing.
+
+def plan_refill(topology: Topology, context: RunContext, has_keys: Callable[[SlotSet], bool]) -> Refill:
+    """Find the lost slots, and the servers for them. Changes nothing. `has_keys` asks the backup about slots.
 
     Raises:
         ShardwrightError: ``no-shard-left``, ``no-server-for-shard``, or see `refuse_unsafe_state`.
@@ -65,8 +72,6 @@ def plan_refill(topology: Topology, context: RunContext) -> Refill:
     topology, state = refit(topology, await_views(topology, context), context.transport)
     refuse_unsafe_state(topology, state)
     rest = give_up_lost_shards_phase(state)[2]
-    if not rest.uncovered or (not lost_owners(state) and _has_keys_of(rest.uncovered, state)):
-        return Refill(topology)
     owners = sorted(seat for seat, node in state.nodes.items() if node.slots)
     if not owners:
         hint = (
@@ -74,12 +79,14 @@ def plan_refill(topology: Topology, context: RunContext) -> Refill:
             "then restore without loses-shard"
         )
         raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)
-    shards = _new_shards(topology, rest)
+    if not (shards := _new_shards(topology, rest)):
+        if rest.uncovered and (rest is not state or not _held(rest)) and has_keys(rest.uncovered):
+            raise _no_server(rest.uncovered)
+        return Refill(topology, rest.uncovered)
     seats, usual = [shard.primary for shard in shards], {**state.nodes[owners[0]].view.settings, **wanted}
-    epochs = (s for s in steps_of([prepare_phase(topology, rest, assign(topology, rest))]) if isinstance(s, SetEpoch))
     slots = Phase("assign slots", tuple(AddSlots(shard.primary, shard.slots) for shard in shards), Until.PREPARED, 20.0)
     before = (
-        Phase("prepare", tuple(epochs), Until.PREPARED, 20.0),
+        Phase("prepare", _highest_epochs(seats, state), Until.PREPARED, 20.0),
         Phase("introduce", tuple(Meet(seat, owner) for seat in seats for owner in owners), Until.INTRODUCED, 60.0),
         Phase("prepare the restore", _configure(seats, WHILE_RESTORING, temporary=True), Until.WRITABLE, 60.0),
         functions_phase(state, slots),
@@ -87,7 +94,7 @@ def plan_refill(topology: Topology, context: RunContext) -> Refill:
     after = Phase("end the restore", _configure(seats, usual, temporary=False), Until.CONFIGURED, 60.0), slots
     hazards = tuple(_other_keys(seats, rest, context))
     refuse_failing_disks(topology, state, Plan(after, (), ""))
-    return Refill(topology, shards, hazards, tuple(phase for phase in before if phase and phase.steps), after)
+    return Refill(topology, rest.uncovered, shards, hazards, tuple(p for p in before if p and p.steps), after)
 
 
 def refill(made: Refill, context: RunContext, write: Callable[[], object], check: Callable[[], object]) -> None:
@@ -103,13 +110,18 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
             context.lock.require()
         state = await_views(made.topology, context)
         refuse_unsafe_state(made.topology, state)  # a lost owner may come back meanwhile
-        if more := reduce(sub, (shard.slots for shard in made.shards), give_up_lost_shards_phase(state)[2].uncovered):
+        if more := give_up_lost_shards_phase(state)[2].uncovered - made.unowned:
             text = f"the slots {more} were lost during the restore"
             raise ApplyError("restore-failed", text, hint="run the same command again")
         return state
 
-    for phase in made.before:
+    if not made.shards:
+        if forget := give_up_lost_shards_phase(state := look())[0]:
+            runner.carry_out(forget, state, last=True)
+        return
+    for phase in made.before:  # as a last try, a phase is done or fails; only an epoch that comes too late is skipped
         runner.carry_out(phase, look(), last=True)
+    context.record.extend([made.restore])
     write()
     settings, slots = made.after
     filled = look()
@@ -121,28 +133,40 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
         runner.carry_out(last, state, last=True)
 
 
+def _highest_epochs(seats: Sequence[Seat], state: ClusterState) -> tuple[SetEpoch, ...]:
+    """Epochs above those of the lost owners, for the servers that still accept one."""
+    views = state.views
+    highest = max(node.epoch for view in views.values() for node in (view.myself, *view.peers))
+    new = (seat for seat in seats if not views[seat].peers and not views[seat].myself.epoch)
+    return tuple(SetEpoch(seat, epoch) for epoch, seat in enumerate(new, start=highest + 1))
+
+
 def _configure(seats: Sequence[Seat], values: Mapping[str, str], *, temporary: bool) -> tuple[Configure, ...]:
     return tuple(Configure(seat, name, values[name], temporary) for seat in seats for name in WHILE_RESTORING)
 
 
-def _has_keys_of(slots: SlotSet, state: ClusterState) -> bool:
-    """Whether a primary has all keys of these unowned slots. An ordinary plan then gives it the slots."""
-    return any(slot in slots for view in state.views.values() if not is_restoring(view) for slot in view.stray)
+def _held(state: ClusterState) -> dict[int, Seat]:
+    """Unowned slots whose keys a member of the cluster has, and that member. An ordinary plan gives them to it."""
+    members = (node for node in state.nodes.values() if node.knows and not is_restoring(node.view))
+    return {slot: node.seat for node in members for slot in node.view.stray if slot in state.uncovered}
+
+
+def _no_server(slots: SlotSet) -> PlanError:
+    text = f"the slots {slots} have no owner, and no shard of cluster.yml has new, empty servers"
+    hint = (
+        "add hosts for one more shard; or let clients see the keys arrive:  "
+        f"shardwright deploy {ENVIRONMENT} --data allow=loses-shard  then restore with --shard"
+    )
+    return PlanError("no-server-for-shard", text, hint=hint)
 
 
 def _new_shards(topology: Topology, state: ClusterState) -> tuple[ShardState, ...]:
-    """Share the unowned slots among the shards that have none. The last of them takes what is left."""
-    assignment, free = assign(topology, state), state.uncovered
+    """Share the lost slots among the shards that have neither slots nor their keys. The last takes what is left."""
+    assignment, held = assign(topology, state), _held(state)
+    free = state.uncovered - SlotSet.of(*held)
     nodes = ((shard, state.nodes[assignment.primary_of(shard)]) for shard in topology.shards)
-    foreign = leftover_ids(state)
-    empty = [(shard, n.seat) for shard, n in nodes if n.role is Role.PRIMARY and not n.slots and n.id not in foreign]
-    if not empty:
-        text = f"the slots {free} have no owner, and no shard of cluster.yml has new, empty servers"
-        hint = (
-            "add hosts for one more shard; or let clients see the keys arrive:  "
-            f"shardwright deploy {ENVIRONMENT} --data allow=loses-shard  then restore with --shard"
-        )
-        raise PlanError("no-server-for-shard", text, hint=hint)
+    taken = leftover_ids(state) | {state.nodes[seat].id for seat in held.values()}
+    empty = [(shard, n.seat) for shard, n in nodes if n.role is Role.PRIMARY and not n.slots and n.id not in taken]
     found = []
     for shard, seat in empty:
         if share := free if seat == empty[-1][1] else free.take(shard.quota):
