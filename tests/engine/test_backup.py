@@ -28,7 +28,9 @@ from tests.kit.servers import Servers, bundled_binary
 from tests.kit.writer import writing
 
 from shardwright.adapters.clock import RealClock
+from shardwright.app import copy_backup
 from shardwright.frontends.cli import main
+from shardwright.platforms.hosts.control.send_set import archive
 from shardwright.storage.control.restore_keys import StreamKeyWriter
 
 pytestmark = pytest.mark.engine
@@ -206,6 +208,28 @@ def test_a_backup_comes_from_replicas_is_private_and_holds_no_password(site: Sit
         said = subprocess.run(words, capture_output=True, text=True, check=True).stdout
         assert f"{shard['counts']['keys']} keys read" in said
     assert "good: 3 shards" in run("backup", "check", str(folder)).stdout
+
+
+def test_no_snapshot_begins_while_a_server_of_its_host_saves(
+    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def snapshots() -> int:
+        return sum(client(port, PASSWORD).info("stats")["sync_full"] for port in site.made.ports)
+
+    saving, before, begun = site.primaries()[0], snapshots(), list[int]()
+
+    def sleep(_: RealClock, seconds: float) -> None:
+        if not begun:
+            begun.append(snapshots() - before)
+            saving.execute_command("BGSAVE", "CANCEL")
+        time.sleep(seconds)
+
+    saving.config_set("rdb-key-save-delay", 900_000)
+    saving.bgsave()
+    saving.config_set("rdb-key-save-delay", 0)
+    monkeypatch.setattr(RealClock, "sleep", sleep)
+    backed_up(site, tmp_path)
+    assert (begun, snapshots() - before) == ([0], 3)
 
 
 def test_a_backup_that_is_killed_is_no_good_one(site: Site, tmp_path: Path) -> None:
@@ -455,6 +479,29 @@ def test_a_set_is_copied_elsewhere(site: Site, tmp_path: Path, tool: str, monkey
         tool, *(("restore", "latest", "-r", str(remote), "-t") if tool == "restic" else ("copy", str(remote))), back
     )
     program("diff", "-r", folder, *back.rglob(folder.name))
+
+
+def test_a_host_keeps_only_whole_copies(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    there, spec = tmp_path / "there", (site.directory / "cluster.yml").read_text()
+    (tmp_path / "cluster.yml").write_text(f"{spec}storage: [{{use: backup, path: {there}}}]\n")
+    kept = [there / "source-20200102T000000Z-0000", there / "source-2-20200101T000000Z-0000"]
+    for old in (*kept, there / "source-20200101T000000Z-0000"):
+        old.mkdir(parents=True)
+        (old / "manifest.json").touch()
+    words = ("backup", str(tmp_path), "--to", str(tmp_path / "sets"), "--keep", "2", *engine(), "--copy-to")
+    assert_refused(run(*words, str(there), "--via", "nowhere"), "one of: here")
+    assert_refused(run(*words, str(tmp_path), "--via", "here"), "use: backup")
+    done = run(*words, str(there), "--via", "here")
+    assert done.exit_code == 0, done.output
+    (folder,) = (tmp_path / "sets").iterdir()
+    program("diff", "-r", folder, there / folder.name)
+    assert {*there.iterdir()} == {*kept, there / folder.name}
+
+    monkeypatch.setattr(copy_backup, "archive", lambda files: archive(f for f in files if f.name != "shard-2.rdb"))
+    torn = run(*words, str(there), "--via", "here")
+    assert_refused(torn, "[backup-not-copied]")
+    assert ("shard-2.rdb" in torn.stderr, "complete, but only in" in torn.stderr) == (True, True), torn.output
+    assert {*there.iterdir()} == {*kept, there / folder.name}
 
 
 def test_a_limited_backup_copies_files_and_pauses(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

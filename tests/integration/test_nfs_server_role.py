@@ -39,7 +39,7 @@ def play(project: Played, server: LabHost, kind: str) -> AnsibleResult:
         ANSIBLE_PIPELINING="1",
         ANSIBLE_PYTHON_INTERPRETER="/usr/bin/python3",
     )
-    assert done.code == 0, done
+    assert done.code == 0, str(done)
     return done
 
 

@@ -114,7 +114,7 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
     assert (found.subject, "storage remount" in found.hint) == ("h1:7001", True)
 
     planned = remount.preview_remount(session())
-    assert planned[0].startswith("fail over from h1:7001 to h2:")
+    assert planned[0].startswith("fail over from h1:7001 to h2:"), planned
     with pytest.raises(PlanError, match=r"adopts-mount.* has no data of h1:7001") as refused:
         remount.remount(session())
     assert set(refused.value.changes or ()) == set(planned)

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from shardwright.adapters import run_metadata
+from shardwright.app.copy_backup import copy_backup, read_destination
 from shardwright.app.data_access import connect, free_memory, members, undisturbed, unfinished_restore
 from shardwright.app.local_engine import local_engine
 from shardwright.app.session import Session
@@ -25,12 +26,11 @@ from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of
-from shardwright.storage.control import programs
 from shardwright.storage.control.ask_servers import UNANSWERED, ask, read_functions, read_info, read_loads
 from shardwright.storage.control.backup_directory import create_set, delete_old_sets, interrupted_set
 from shardwright.storage.control.copy_shard import NOT_SENT, ShardCopier
 from shardwright.storage.control.set_writer import SetWriter
-from shardwright.storage.manifest import MANIFEST, SPEC, USERS
+from shardwright.storage.manifest import SPEC, USERS
 from shardwright.storage.sources import copy_step
 
 TRIES = 2
@@ -47,7 +47,7 @@ class BackupOptions:
         keep: see `delete_old_sets`; None: delete nothing.
         resume: whether to complete the last set, if that was interrupted.
         recipients, signing_key, group: see `SetWriter`.
-        copy_to: see `programs.read_remote`; empty: no copy.
+        copy_to, via: see `read_destination`.
     """
 
     directory: Path
@@ -58,6 +58,7 @@ class BackupOptions:
     signing_key: Path | None = None
     group: str = ""
     copy_to: str = ""
+    via: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,9 +93,8 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
     Raises:
         ShardwrightError: the cluster is not whole, a server refused, slots kept moving, or a file can't be written.
     """
-    cluster = session.environment.spec.name
-    if options.copy_to:
-        programs.read_remote(options.copy_to)
+    spec = session.environment.spec
+    cluster, second = spec.name, read_destination(spec, options.copy_to, options.via)
     with undisturbed(session) as context:
         plan = plan_backup(session, context.transport)
         resumed = interrupted_set(options.directory, cluster) if options.resume else None
@@ -111,23 +111,12 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
             if not (resumed or (full and any(folder.glob("*.rdb*")))):
                 shutil.rmtree(folder, ignore_errors=True)
             raise
-        if options.copy_to:
-            _ship(folder, backup, options.copy_to, context)
+        if second is not None:
+            copy_backup(spec, folder, backup, second, options.keep, context)
         if options.keep is not None:
             for old in delete_old_sets(folder, cluster, options.keep):
                 context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
         return folder, backup
-
-
-def _ship(folder: Path, backup: BackupSet, remote: str, context: RunContext) -> None:
-    phase = f"copy with {remote.partition(':')[0]}"  # the rest of `remote` may contain a password
-    context.progress(ProgressEvent(Moment.STARTED, phase))
-    try:
-        programs.copy_set(folder, remote, MANIFEST, backup.size)
-    except ShardwrightError as error:
-        error.context["backup"] = f"complete, but only in {folder}"
-        raise
-    context.progress(ProgressEvent(Moment.FINISHED, phase))
 
 
 def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSet:

@@ -90,7 +90,7 @@ def hosts_platform(
         seen: what the run already knows about the hosts, if it also updates their files; None: it only works on
             servers.
     """
-    with _connections(environment.spec) as tunnels:
+    with connections(environment.spec) as tunnels:
         made = _platform(
             tunnels, environment, lock=lock, restart=restart, say=say, starts=seen.starts if seen else None
         )
@@ -105,7 +105,7 @@ def forwarded(transport: Any, host: str, endpoint: Endpoint, timeout: float) -> 
 
 
 @contextmanager
-def _connections(spec: ClusterSpec) -> Iterator[SshTunnels | None]:
+def connections(spec: ClusterSpec) -> Iterator[SshTunnels | None]:
     """Provide ssh connections, made on first use and closed at the end; None if all hosts are this machine."""
     if all(host.connect == "@local" for host in spec.hosts):
         yield None
@@ -170,7 +170,7 @@ def host_access(environment: Environment) -> Iterator[HostAccess]:
     from shardwright.platforms.hosts.control.host_access import HostAccess
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
-    with _connections(environment.spec) as tunnels:
+    with connections(environment.spec) as tunnels:
         yield HostAccess(environment.spec, environment.blueprints, HostShell(tunnels))
 
 

@@ -141,7 +141,8 @@ def own_kernel(host: LabHost, *packages: str) -> Iterator[None]:
     machine.mount()
     run("cp", "-aT", "/usr/lib/uml/modules", machine.merged / "usr/lib/modules")
     run("mkfs.ext4", "-q", "-d", machine.merged, disk, "4G", timeout=300)
-    with user_mode_linux(machine.home, machine.network, machine.number, f"ubd0={disk} root=/dev/ubda rw init=/init"):
+    words = f"mem={Guest.memory} ubd0={disk} root=/dev/ubda rw init=/init"
+    with user_mode_linux(machine.home, machine.network, machine.number, words):
         wait_for(lambda: not host.ssh("true", check=False).returncode, 300, f"sshd; see {machine.home}/console.log", 1)
         yield
 

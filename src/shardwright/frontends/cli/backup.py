@@ -89,6 +89,7 @@ def backup() -> None:
 @click.option("--signing-key", type=FILE, help="Sign the manifest with this private ssh key.")
 @click.option("--group", metavar="NAME", default="", help="Let this group read the backup.")
 @click.option("--copy-to", metavar="PLACE", default="", help="Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH.")
+@click.option("--via", metavar="HOST", default="", help="This host makes the copy. PLACE may be its backup directory.")
 @_bandwidth_option
 @_server_option
 @exits_with_code

@@ -41,7 +41,7 @@ NAMES = frozenset(
         "reports",
         "restart",
         "server",
-        *("to", "copy_to", "group", "recipients", "resume", "signing_key", "identity", "signers"),
+        *("to", "copy_to", "via", "group", "recipients", "resume", "signing_key", "identity", "signers"),
     ]
 )
 """The names that shardwright accepts in ``--data``."""
@@ -120,6 +120,7 @@ def _prepare_backup(run: Run, given: Mapping[str, object]) -> None:
         read_path(given, "signing_key"),
         str(given.get("group", "")),
         str(given.get("copy_to", "")),
+        str(given.get("via", "")),
     )
 
 

@@ -44,25 +44,30 @@ def read_remote(remote: str) -> tuple[str, str]:
     """Split ``restic:REPOSITORY`` or ``rclone:REMOTE:PATH`` into program and place.
 
     Raises:
-        PlanError: ``backup-remote-unknown``, ``backup-program-missing``.
+        PlanError: ``backup-remote-unknown``.
     """
     program, _, place = remote.partition(":")
     if program not in ("restic", "rclone") or (program == "rclone" and not place):
         text = f"the copy destination begins with {program!r}, wanted restic:REPOSITORY or rclone:REMOTE:PATH"
-        raise PlanError("backup-remote-unknown", text, hint="for example: --copy-to rclone:vault:redis")
-    _require(program)
+        hint = (
+            "for example: --copy-to rclone:vault:redis  or, for a directory of a host: --copy-to /srv/backup --via HOST"
+        )
+        raise PlanError("backup-remote-unknown", text, hint=hint)
     return program, place
 
 
-def copy_set(folder: Path, remote: str, last: str, size: int) -> None:
-    """Copy a set of `size` bytes to a place of `read_remote`. The file `last` arrives last. For errors, see `run`."""
+def copy_commands(folder: Path, remote: str, last: str) -> tuple[tuple[str | Path, ...], ...]:
+    """Return the arguments of each call that copies a set to a place of `read_remote`. The file `last` arrives last."""
     program, place = read_remote(remote)
     if program == "restic":
-        run(program, *((f"--repo={place}",) if place else ()), "backup", "--quiet", folder, size=size)
-        return
+        return ((*((f"--repo={place}",) if place else ()), "backup", "--quiet", folder),)
     target = place + folder.name if place.endswith((":", "/")) else f"{place}/{folder.name}"
-    for option in ("--exclude", "--include"):
-        run(program, "copy", option, f"/{last}", "--", folder, target, size=size)
+    return tuple(("copy", option, f"/{last}", "--", folder, target) for option in ("--exclude", "--include"))
+
+
+def limit(size: int) -> float:
+    """Return the seconds that a program may take for `size` bytes."""
+    return SECONDS + size / SLOWEST
 
 
 def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> bytes:
@@ -72,10 +77,10 @@ def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> 
         PlanError: ``backup-program-missing``.
         ApplyError: ``backup-program-failed``, with the program's words.
     """
-    _require(program)
+    require(program)
     line = [program, *(str(word.absolute()) if isinstance(word, Path) else word for word in words)]
     try:
-        done = subprocess.run(line, input=given, capture_output=True, timeout=SECONDS + size / SLOWEST, check=False)
+        done = subprocess.run(line, input=given, capture_output=True, timeout=limit(size), check=False)
     except subprocess.TimeoutExpired as error:
         said = f"it did not finish within {error.timeout:,.0f} s"
     else:
@@ -87,7 +92,8 @@ def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> 
     )
 
 
-def _require(program: str) -> None:
+def require(program: str) -> None:
+    """Raise ``backup-program-missing`` if this machine lacks the program."""
     if shutil.which(program) is None:
         package = "openssh-client" if program == "ssh-keygen" else program
         text = f"{program} is not installed on this machine"

@@ -176,13 +176,19 @@ def lock_program(host: HostSpec, cluster: str) -> str:
 
 
 def lock_locally(program: str) -> HeldLock:
-    """Start the process that holds the lock on this machine, in its own session: Ctrl-C must not end it before us."""
+    """Start the process that holds the lock on this machine."""
+    stream, process = start_locally()
+    return HeldLock(stream, program, process)
+
+
+def start_locally() -> tuple[socket.socket, subprocess.Popen[bytes]]:
+    """Start `COMMAND` in its own session: Ctrl-C must not end it before us. Also returns its stdin and stdout."""
     ours, its = socket.socketpair()
     with its:
         os.set_blocking(its.fileno(), True)  # gevent makes sockets non-blocking, and the process inherits that
         end, none = its.fileno(), subprocess.DEVNULL
         process = subprocess.Popen(["sh", "-c", COMMAND], stdin=end, stdout=end, stderr=none, start_new_session=True)
-    return HeldLock(ours, program, process)
+    return ours, process
 
 
 def require_lock(session: HeldLock, where: str, cluster: str) -> HeldLock | None:

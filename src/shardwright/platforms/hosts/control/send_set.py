@@ -1,0 +1,104 @@
+"""`send_set`: streams the files of a backup set to `scripts/receive_set.sh` on a host."""
+
+from __future__ import annotations
+
+import shlex
+import socket
+import subprocess
+import tarfile
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, cast
+
+from shardwright.errors import ApplyError
+from shardwright.platforms.hosts.bootstrap import AS_ROOT, BEGINS, COMMAND, boot_line, script_input
+from shardwright.platforms.hosts.control.lock import start_locally
+from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.server.replies import printable
+from shardwright.spec.model import HostSpec
+
+if TYPE_CHECKING:
+    from shardwright.adapters.ssh import SshTunnels
+
+STALL_SECONDS = 120.0
+"""Seconds in which the host must take the next piece of data."""
+PIECE = 1 << 16
+
+
+def archive(files: Iterable[Path]) -> Iterator[bytes]:
+    """Yield a tar archive of these files, piece by piece."""
+    for file in files:
+        header = tarfile.TarInfo(file.name)
+        header.size, header.mode = file.stat().st_size, 0o600
+        yield header.tobuf(tarfile.GNU_FORMAT)
+        with file.open("rb") as source:
+            yield from iter(partial(source.read, PIECE), b"")
+        yield bytes(-header.size % tarfile.BLOCKSIZE)
+    yield bytes(tarfile.RECORDSIZE)
+
+
+def send_set(
+    host: HostSpec, tunnels: SshTunnels | None, variables: Mapping[str, str], data: Iterable[bytes], seconds: float
+) -> None:
+    """Run the script with its `variables`, and send it an `archive`. After that, it may take `seconds`.
+
+    Raises:
+        ApplyError: ``backup-not-copied``, with the host's words.
+    """
+    settings = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
+    script = f'export {settings} SELF={shlex.quote(script_text("receive_set.sh"))}\nexec sh -c "$SELF"'
+    sudo = host.ssh.sudo and host.connect != "@local"
+    boot = script_input(f"exec 2>&1{AS_ROOT}exec $root {COMMAND}", boot_line(script), sudo=sudo)  # sudo logs arguments
+    try:
+        with _opened(host, tunnels) as stream:
+            with suppress(ConnectionError):  # the script has ended early, and says why
+                _send(stream.sendall, (boot.encode(),), data)
+                stream.shutdown(socket.SHUT_WR)
+            said = _output(stream, seconds)
+    except OSError as error:
+        said = [str(error)]
+    if said[-1:] != ["copied"]:
+        text = f"{subject(host)}: the backup was not copied: {printable(' / '.join(said[-5:]), 600) or 'no words'}"
+        raise ApplyError("backup-not-copied", text, hint="fix the reported problem on that host, and back up again")
+
+
+def _send(send: Callable[[bytes], object], *parts: Iterable[bytes]) -> None:
+    for piece in (piece for part in parts for piece in part):
+        try:
+            send(piece)
+        except TimeoutError as error:
+            raise TimeoutError(f"it took no data for {STALL_SECONDS:.0f} s") from error
+        except OSError as error:  # paramiko has no class for a closed channel
+            raise ConnectionError from error
+
+
+def _output(stream: socket.socket, seconds: float) -> list[str]:
+    stream.settimeout(seconds)
+    output = b""
+    try:
+        with suppress(ConnectionResetError):  # it has left data unread
+            while part := stream.recv(PIECE):
+                output = (output + part)[-PIECE:]
+    except TimeoutError as error:
+        raise TimeoutError(f"no answer for {seconds:,.0f} s; the copy may still be running there") from error
+    lines = output.decode("utf-8", "replace").splitlines()
+    return [line for line in lines if line.strip() and line != BEGINS and not line.startswith("login\t")]
+
+
+@contextmanager
+def _opened(host: HostSpec, tunnels: SshTunnels | None) -> Iterator[socket.socket]:
+    """Start `COMMAND` on the host, and provide its stdin and stdout."""
+    if tunnels is not None and host.connect != "@local":
+        with closing(tunnels.session(host, COMMAND, limit=STALL_SECONDS)) as channel:
+            channel.set_combine_stderr(True)
+            yield cast(socket.socket, channel)
+        return
+    stream, process = start_locally()
+    with stream:
+        stream.settimeout(STALL_SECONDS)
+        yield stream
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(STALL_SECONDS)
