@@ -68,7 +68,7 @@ def test_restic_and_rclone_run_on_the_host_with_its_credentials(lab: Lab, tmp_pa
     assert done.code == 0, done
     assert_newest_is_in(site, root / "vault/redis")
 
-    lab.faults.mount_disk(host, "/root/vault")
+    host.exec("rm -r /root/vault/redis")
     lab.faults.fill_disk(host, "/root/vault")
     assert_fails(site, "rclone:vault:redis", "no space left on device")
     assert host.exec("find /root/vault /var/tmp -name manifest.json -o -name '.shardwright-*'").stdout == ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, nullcontext
 from pathlib import Path
@@ -79,6 +80,7 @@ def host(lab: Lab, nfs: NfsServer, tmp_path: Path) -> Iterator[Host]:
             words = [*shlex.split(SERVER.format(engine, nfs.address, port)), "--logfile", "log"]
             ending.callback(ending.enter_context(subprocess.Popen(words, cwd=tmp_path / str(port))).kill)
         yield made
+        print((guest.home / "jobs/log").read_text())
 
 
 def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
@@ -100,6 +102,8 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
     primary = redis.Redis(host.guest.address, 7001, socket_timeout=120)
     assert (primary.role()[0], primary.dbsize() > 0) == (b"master", True)
     assert remount.preview_remount(session()) == ()
+    nodes = nfs.directory / "h1/stale/7001/nodes.conf"  # a server exits if it can't save it, so gossip must be over
+    eventually(lambda: time.time() - nodes.stat().st_mtime > 20, "the primary has heard all news", 300)
 
     nfs.stop()
     shutil.rmtree(nfs.directory / "h1")

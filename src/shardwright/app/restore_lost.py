@@ -35,7 +35,6 @@ from shardwright.storage.control.snapshot_keys import read_keys
 from shardwright.storage.control.snapshot_server import loaded_snapshot
 
 CONSENT = "loses-shard"
-NOTHING_LOST = "no shard lacks its keys, so there are none to write"
 
 
 def prepare(environment: Environment, place: Path, options: Options) -> Options:
@@ -60,7 +59,7 @@ def preview(session: Session, source: SetReader) -> tuple[str, ...]:
         session.find_servers(context.progress)
         made = _plan(session, context, source)
     needs = (f"needs --allow {hazard.code}: {hazard.message}" for hazard in made.hazards)
-    return (*worded((*made.before, made.restore, *made.after)), *needs) or (NOTHING_LOST,)
+    return (*worded((*made.before, made.restore, *made.after)), *needs) or (_why_no_keys(made),)
 
 
 def restore_lost(session: Session, context: RunContext, source: SetReader) -> tuple[Finding, ...]:
@@ -73,7 +72,7 @@ def restore_lost(session: Session, context: RunContext, source: SetReader) -> tu
     if not made.shards:
         refill(made, context, tuple, tuple)
         hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from DIRECTORY --shard NAME"
-        return (Finding("not-restored", Severity.WARNING, spec.name, NOTHING_LOST, hint),)
+        return (Finding("not-restored", Severity.WARNING, spec.name, _why_no_keys(made), hint),)
     if refusal := missing_consent(made.hazards, context.allowed, "the restore"):
         raise refusal
     before = restore.primaries(made.shards, transport)
@@ -95,6 +94,12 @@ def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
         _require_slots(source, reduce(or_, (shard.slots for shard in made.shards)))
         restore.require_memory(session, source.backup.shards, made.shards, context.transport)
     return made
+
+
+def _why_no_keys(made: Refill) -> str:
+    if not made.unowned:
+        return "no shard is lost, so there are no keys to write"
+    return f"{len(made.unowned):,} slots only get an owner: a server has their keys, or the backup has none"
 
 
 def _require_slots(source: SetReader, slots: SlotSet) -> None:

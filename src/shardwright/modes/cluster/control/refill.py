@@ -28,7 +28,7 @@ from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.lost_shards import WHILE_RESTORING, give_up_lost_shards_phase, is_restoring
-from shardwright.modes.cluster.plan.refusals import leftover_ids, refuse_failing_disks, refuse_unsafe_state
+from shardwright.modes.cluster.plan.refusals import leftover_ids, lost_owners, refuse_failing_disks, refuse_unsafe_state
 from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -73,15 +73,9 @@ def plan_refill(topology: Topology, context: RunContext, has_keys: Callable[[Slo
     refuse_unsafe_state(topology, state)
     rest = give_up_lost_shards_phase(state)[2]
     owners = sorted(seat for seat, node in state.nodes.items() if node.slots)
-    if not owners:
-        hint = (
-            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data=NAME  "
-            "then restore without loses-shard"
-        )
-        raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)
-    if not (shards := _new_shards(topology, rest)):
-        if rest.uncovered and (rest is not state or not _held(rest)) and has_keys(rest.uncovered):
-            raise _no_server(rest.uncovered)
+    if not (owners and (shards := _new_shards(topology, rest))):
+        if lost_owners(state) or not _held(state):
+            _refuse_without_servers(rest.uncovered, owners, has_keys)
         return Refill(topology, rest.uncovered)
     seats, usual = [shard.primary for shard in shards], {**state.nodes[owners[0]].view.settings, **wanted}
     slots = Phase("assign slots", tuple(AddSlots(shard.primary, shard.slots) for shard in shards), Until.PREPARED, 20.0)
@@ -151,13 +145,21 @@ def _held(state: ClusterState) -> dict[int, Seat]:
     return {slot: node.seat for node in members for slot in node.view.stray if slot in state.uncovered}
 
 
-def _no_server(slots: SlotSet) -> PlanError:
-    text = f"the slots {slots} have no owner, and no shard of cluster.yml has new, empty servers"
-    hint = (
-        "add hosts for one more shard; or let clients see the keys arrive:  "
-        f"shardwright deploy {ENVIRONMENT} --data allow=loses-shard  then restore with --shard"
-    )
-    return PlanError("no-server-for-shard", text, hint=hint)
+def _refuse_without_servers(slots: SlotSet, owners: Sequence[Seat], has_keys: Callable[[SlotSet], bool]) -> None:
+    """Raise an error if there are keys for these unowned slots, because no server can take them unseen."""
+    if not owners:
+        hint = (
+            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data=NAME  "
+            "then restore without loses-shard"
+        )
+        raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)
+    if slots and has_keys(slots):
+        text = f"the slots {slots} have no owner, and no shard of cluster.yml has new, empty servers"
+        hint = (
+            "add hosts for one more shard; or let clients see the keys arrive:  "
+            f"shardwright deploy {ENVIRONMENT} --data allow=loses-shard  then restore with --shard"
+        )
+        raise PlanError("no-server-for-shard", text, hint=hint)
 
 
 def _new_shards(topology: Topology, state: ClusterState) -> tuple[ShardState, ...]:
