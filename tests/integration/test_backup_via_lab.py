@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.integration.test_nfs import nfs
-from tests.integration.test_rebuild_lab import clients, succeed
+from tests.integration.test_rebuild_lab import ONE_HOST, clients, succeed
 from tests.kit.environments import Environment
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import NfsServer, own_kernel
@@ -16,16 +16,7 @@ from tests.kit.lab.guest import NfsServer, own_kernel
 __all__ = ["nfs"]
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1800)]
 
-SPEC = """\
-name: trial
-engine: bundled
-replicas: 0
-spread: none
-ssh: {{user: deploy, key: {0.ssh_key}, known_hosts: {0.known_hosts}}}
-hosts: [{{name: h1, address: {0.address}, instances: 3}}]
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-settings: {{repl-diskless-sync-delay: 0}}
-"""
+SPEC = ONE_HOST + "settings: {{repl-diskless-sync-delay: 0}}\n"
 VARIABLES = "RESTIC_REPOSITORY=/root/repository\nRESTIC_PASSWORD='only on the host'\n"
 BACKUP = "backup . --to sets --via h1 --copy-to"
 

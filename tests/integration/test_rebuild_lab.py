@@ -27,7 +27,7 @@ from shardwright.spec.mounts import NFS_OPTIONS
 __all__ = ["nfs"]
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(2400)]
 
-ON_NFS = """\
+ONE_HOST = """\
 name: trial
 engine: bundled
 replicas: 0
@@ -35,8 +35,8 @@ spread: none
 ssh: {{user: deploy, key: {0.ssh_key}, known_hosts: {0.known_hosts}}}
 hosts: [{{name: h1, address: {0.address}, instances: 3}}]
 security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-storage: [{{use: data, path: /srv/data, server: {1}, export: "/export/{{host}}"}}]
 """
+ON_NFS = ONE_HOST + 'storage: [{{use: data, path: /srv/data, server: {1}, export: "/export/{{host}}"}}]\n'
 TOOK = re.compile(r"\(\d[^()]* (s|min)\)$", re.MULTILINE)
 
 

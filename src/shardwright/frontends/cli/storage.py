@@ -79,7 +79,7 @@ def remount(environment: str, allow: tuple[str, ...], dry: bool, reports: Path) 
         lines = preview_remount(session) if dry else remounting(session)
     click.echo(for_environment(there.place)("\n".join(lines)) or "no mount is stale")
     if lines and not dry:
-        click.echo(f"the servers there are stopped; to start them: shardwright deploy {there.place}")
+        click.echo(f"to start the servers that had data there, if any: shardwright deploy {there.place}")
 
 
 def _row(state: StorageState, findings: Sequence[Finding]) -> tuple[str, ...]:
