@@ -28,7 +28,7 @@ from shardwright.spec.mounts import NFS_OPTIONS
 __all__ = ["nfs"]
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(2400)]
 
-ON_NFS = """\
+ONE_HOST = """\
 name: trial
 engine: bundled
 replicas: 0
@@ -36,8 +36,8 @@ spread: none
 ssh: {{user: deploy, key: {0.ssh_key}, known_hosts: {0.known_hosts}}}
 hosts: [{{name: h1, address: {0.address}, instances: 3}}]
 security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-storage: [{{use: data, path: /srv/data, server: {1}, export: "/export/{{host}}"}}]
 """
+ON_NFS = ONE_HOST + 'storage: [{{use: data, path: /srv/data, server: {1}, export: "/export/{{host}}"}}]\n'
 TOOK = re.compile(r"\(\d[^()]* (s|min)\)$", re.MULTILINE)
 
 
@@ -94,6 +94,11 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     lab.stop(one, other)
     lab.reset(one, other)
     assert "no member of shard-2 owns slots" in site.shardwright("status", ".").out
+    refused = site.shardwright("restore", ".", "--from", str(torn), "--allow", "loses-shard")
+    assert "[backup-damaged]" in refused.err, refused
+    said = site.shardwright("restore", ".", "--from", "sets", "--allow", "loses-shard", "--dry").err
+    assert f"would restore the lost shards from sets/{good.name}" in said
+    assert site.untouched(*(host for host in hosts if host not in (one, other)))
     said = succeed(site, "restore . --from sets --allow loses-shard")
     assert TOOK.search(said)
     assert_back(one, 6, KEYS | newer)

@@ -174,7 +174,7 @@ def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backup
 def test_a_server_that_has_lost_its_mark_keeps_its_data(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
-    assert killed_pyinfra(local, "1", "before", "tool", words, SEED_EFFECTS="ADDSLOTS").returncode == -9
+    assert killed_pyinfra(local, "1:ADDSLOTS", "before", "tool", words).returncode == -9
     held = [client_of(local, port).dbsize() for port in local.ports]
     next(local.base.rglob(f"{local.ports[1]}.seed")).unlink()
     refused = killed_pyinfra(local, "0", "after", "tool", words)
@@ -208,7 +208,7 @@ def test_a_kill_at_each_kind_of_effect_serves_no_half(backups: Backups, local: L
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
     with clients_at_the_door(local.ports) as entered:
         for number, moment, effect in map(str.split, KILLS[victim]):
-            done = killed_pyinfra(local, number, moment, victim, words, SEED_EFFECTS=effect)
+            done = killed_pyinfra(local, f"{number}:{effect}", moment, victim, words)
             assert (" effect " in done.stdout, COPIED in done.stderr, entered) == (True, False, []), done.stderr
         done = killed_pyinfra(local, "0", "after", victim, words)
     assert (done.returncode, COPIED in done.stderr) == (0, False), done.stderr
@@ -223,7 +223,7 @@ def test_a_kill_while_marks_are_removed_mixes_no_backups(backups: Backups, local
     shaped(local, 4, 0)
     folder = backups.make(local.directory)
     words = local.words("restore", "--data", f"from_backup={folder}")[1:]
-    assert killed_pyinfra(local, "1", moment, "tool", words, SEED_EFFECTS="unmark").returncode == -9
+    assert killed_pyinfra(local, "1:unmark", moment, "tool", words).returncode == -9
     for mark in local.base.rglob(f"{local.ports[1]}.seed"):
         mark.unlink()
     one = client_of(local, local.ports[2])

@@ -89,6 +89,7 @@ def backup() -> None:
 @click.option("--signing-key", type=FILE, help="Sign the manifest with this private ssh key.")
 @click.option("--group", metavar="NAME", default="", help="Let this group read the backup.")
 @click.option("--copy-to", metavar="PLACE", default="", help="Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH.")
+@click.option("--via", metavar="HOST", default="", help="This host makes the copy. PLACE may be its backup directory.")
 @_bandwidth_option
 @_server_option
 @exits_with_code
@@ -214,7 +215,7 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     options = read_options(Options(), given)
     began = time.monotonic()
     deploys = shard is None and CONSENT not in options.allow
-    if options.lost_from is not None and not deploys:
+    if "loses-shard" in options.allow and not deploys:
         raise click.UsageError(f"--allow loses-shard finds the lost shards itself: leave out --shard and {CONSENT}")
     if deploys:
         if "adopts-mount" in options.allow and not dry:

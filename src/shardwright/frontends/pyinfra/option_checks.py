@@ -41,7 +41,7 @@ NAMES = frozenset(
         "reports",
         "restart",
         "server",
-        *("to", "copy_to", "group", "recipients", "resume", "signing_key", "identity", "signers"),
+        *("to", "copy_to", "via", "group", "recipients", "resume", "signing_key", "identity", "signers"),
     ]
 )
 """The names that shardwright accepts in ``--data``."""
@@ -120,18 +120,22 @@ def _prepare_backup(run: Run, given: Mapping[str, object]) -> None:
         read_path(given, "signing_key"),
         str(given.get("group", "")),
         str(given.get("copy_to", "")),
+        str(given.get("via", "")),
     )
 
 
 def _prepare_restore(run: Run, given: Mapping[str, object], limit: Sequence[Host] | None) -> None:
     """Chooses the backup, and keeps clients out until it is restored."""
-    from shardwright.app.rebuild import prepare  # most runs don't need its imports
+    from shardwright.app import restore_lost  # most runs don't need their imports
+    from shardwright.app.rebuild import prepare
 
     if limit is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
     if "plan" in given:
         raise PlanError("option-refused", "a saved plan does not cover a restore", hint="leave out plan")
-    if run.options.lost_from is None:
+    if restore_lost.CONSENT in run.options.allow:
+        run.options = restore_lost.prepare(run.environment, _directory(given, "from_backup"), run.options)
+    else:
         run.rebuild = prepare(run.environment, _directory(given, "from_backup"), run.options)
         run.use(run.rebuild.closed)
 
