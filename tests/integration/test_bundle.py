@@ -426,8 +426,8 @@ def test_an_image_holds_all_that_its_server_and_its_shell_need(
     if os.geteuid() != 0 or shutil.which("busybox") is None:
         pytest.skip("needs root, for a root directory of its own, and busybox for the image's shell")
     bundle: Path = request.getfixturevalue(kind)
-    built = build_image(bundle)
-    assert build_image(bundle).digest == built.digest
+    built = build_image([bundle])
+    assert build_image([bundle]).digest == built.digest
     (tmp_path / "image.tar").write_bytes(built.archive)
     blobs, root = tmp_path / "blobs/sha256", tmp_path / "root"
     subprocess.run(["tar", "-xf", "image.tar"], cwd=tmp_path, check=True)

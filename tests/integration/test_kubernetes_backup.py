@@ -12,11 +12,18 @@ import pytest
 import redis
 from tests.kit.environments import CANARY, SHARDWRIGHT, logs_in
 from tests.kit.kubernetes import KubernetesCluster
-from tests.kit.pods import Pods, import_engine, pods_of
+from tests.kit.pods import Pods, import_engine, pods_of, wait_for
+from tests.kit.tool_image import tool_image
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 KEYS = {f"key-{n}": random.Random(n).randbytes(10_000) for n in range(300)}
 SMALL = ("name: cache", "name: saved\nreplicas: 0")
+CLAIM = """\
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: saved-backup}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+"""
 
 
 @pytest.fixture(scope="module")
@@ -78,3 +85,41 @@ def test_the_api_server_accepts_the_cron_jobs_for_restricted_pods(target: Pods) 
     strictly = ("--dry-run=server", "--validate=strict", "--warnings-as-errors", "--output=name")
     made = target.kubectl("apply", *strictly, f"--filename={target.directory / 'jobs'}")
     assert sorted(made.split()) == ["cronjob.batch/saved-backup", "cronjob.batch/saved-drill"]
+
+
+def run_job(pods: Pods, cron_job: str) -> str:
+    """Start a job as its schedule would, and wait for its first pod to end. Returns the log if it succeeded."""
+    pods.kubectl("create", "job", cron_job, f"--from=cronjob/{cron_job}")
+    phase = ("get", "pods", f"--selector=job-name={cron_job}", "--output=jsonpath={.items[*].status.phase}")
+    wait_for(lambda: {*pods.kubectl(*phase).split()} & {"Succeeded", "Failed"}, 400)
+    log = pods.kubectl("logs", f"--selector=job-name={cron_job}", "--tail=100")
+    assert pods.kubectl(*phase) == "Succeeded", log
+    return log
+
+
+@pytest.mark.long
+def test_a_cron_job_makes_a_backup_that_its_drill_and_a_restore_accept(source: Pods, target: Pods) -> None:
+    """The steps of docs/backup-schedule.md."""
+    name, project = f"docker.io/local/{source.space}:1", target.directory / "project"
+    spec = (source.directory / "cluster.yml").read_text().replace("  kubeconfig: deployer.kubeconfig\n", "")
+    files = {"inventories/saved/cluster.yml": f"{spec}backup: {{to: /backups}}\n"}
+    for path, text in files.items():
+        (project / path).parent.mkdir(parents=True)
+        (project / path).write_text(text)
+    (project / "tools.tar").write_bytes(tool_image(name, files))
+    source.lab.import_image(project / "tools.tar")
+    words = [str(SHARDWRIGHT), "backup", "schedule", "saved", "--image", name, "--out", "jobs"]
+    subprocess.run(words, cwd=project, check=True, timeout=60)
+    (project / "jobs/claim.yaml").write_text(CLAIM)
+    source.kubectl("create", "secret", "generic", "saved-backup", f"--from-literal=SHARDWRIGHT_PASSWORD={CANARY}")
+    source.kubectl("create", "serviceaccount", "saved-backup")
+    account = f"--serviceaccount={source.space}:saved-backup"
+    source.kubectl("create", "rolebinding", "backup", "--role=shardwright", account)
+    source.kubectl("apply", f"--filename={project / 'jobs'}")
+
+    assert "backed up 300 keys" in run_job(source, "saved-backup")
+    assert "300 keys" in run_job(source, "saved-drill")
+    volume = source.kubectl("get", "pvc", "saved-backup", "--output=jsonpath={.spec.volumeName}")
+    (sets,) = (found for node in source.lab.nodes for found in node.home.glob(f"*/{volume}"))
+    expect(target, 0, "300 keys of saved-", "restore", "--from", str(sets))
+    assert has_all_keys(target)

@@ -43,10 +43,18 @@ def test_the_bundled_engine_reaches_nodes_by_ssh_and_runs_without_a_registry(
         file.write_text(SPEC.format(kubeconfig=kubernetes.kubeconfig) + ssh.nodes())
         command = [str(SHARDWRIGHT), "deploy", str(file), "--data", f"reports={tmp_path / 'reports'}"]
         command += ["--data", "allow=starts-second-cluster"]  # other tests leave volumes that Kubernetes still deletes
+        dry = subprocess.run([*command, "--dry"], capture_output=True, text=True, timeout=100)
+        assert (dry.returncode, lab.node("n2").exec("cat", pages).stdout) == (0, "always\n"), dry.stderr
+        assert "transparent huge pages to madvise" in dry.stdout
         first = subprocess.run(command, capture_output=True, text=True, timeout=200)
         again = subprocess.run(command, capture_output=True, text=True, timeout=100)
+        lab.node("n3").exec("sh", "-c", f"echo always >{pages}")
+        words = [str(SHARDWRIGHT), "drift", str(file), "--json"]
+        drift = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=100)
 
     assert first.returncode == again.returncode == 0, f"{first.stdout}\n{first.stderr}\n{again.stderr}"
+    rows = json.loads(drift.stdout)["drift"]
+    assert [row["subject"] for row in rows if row["code"] == "drift-node"] == ["n3"], drift.stdout
     for node in lab.nodes:
         images = node.exec("ctr", "-n=k8s.io", "images", "list").stdout.splitlines()
         assert [("pinned=pinned" in line) for line in images if line.startswith("shardwright.invalid/valkey")] == [True]

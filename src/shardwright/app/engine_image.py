@@ -1,17 +1,28 @@
-"""`shardwright image build`: packs the bundled engine into an image, for clusters that can't reach a registry."""
+"""`shardwright image build`: packs the bundled engine into an image, for clusters that can't reach a registry.
+
+Bundles for several processors make one image. Each node's containerd takes the part for its own processor.
+"""
 
 from __future__ import annotations
 
 import os
+import platform
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from shardwright.platforms.hosts.bundle.archive import read_bundle
+from shardwright.errors import ApplyError, PlanError
+from shardwright.platforms.hosts.bundle.archive import read_bundle, read_manifest
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.platforms.kubernetes.bundled_image import EngineFiles, engine_image, image_name
+from shardwright.platforms.hosts.bundle.manifest import SHELL, Manifest
+from shardwright.platforms.kubernetes.bundled_image import EngineFiles, engine_image, image_name, own_shell
 from shardwright.platforms.kubernetes.control.image_libraries import surroundings
 from shardwright.platforms.kubernetes.nodes import NodeImage
+from shardwright.platforms.kubernetes.oci_archive import Image, joined
+
+Bundles = Sequence[Path | None]
+"""Archives of `shardwright bundle build`, one for each processor. None is the default bundle."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,37 +34,68 @@ class BuiltImage:
     archive: bytes
 
 
-def build_image(bundle: Path | None = None, busybox: Path | None = None) -> BuiltImage:
+def build_image(bundles: Bundles = (None,), busybox: Path | None = None) -> BuiltImage:
     """Build the container image of an engine.
 
     Args:
-        bundle: an archive of `shardwright bundle build`; None: the default bundle.
-        busybox: the image's shell; None: this machine's.
+        bundles: the engine for each processor.
+        busybox: the shell for a bundle that has none; None: this machine's.
 
     Raises:
-        SpecError: the bundle is damaged.
+        SpecError: a bundle is damaged.
+        PlanError: ``bundles-unlike``.
         ApplyError: codes ``bundle-...`` and ``image-...``.
     """
-    engine = _engine(bundle)
-    made = engine_image(engine, surroundings(busybox))
-    name = image_name(engine)
+    name = image_name([*map(_engine, _manifests(bundles))])
+    made = joined([_image(bundle or default_bundle(), busybox) for bundle in bundles])
     return BuiltImage(name, made.digest, made.archive(name))
 
 
-def node_image(bundle: Path | None = None) -> NodeImage:
-    """Return the image that `build_image` would build. Builds nothing yet, so it needs no shell."""
-    engine, built = _engine(bundle), cache(lambda: build_image(bundle))
-    return NodeImage(image_name(engine), engine.arch, lambda: built().archive, lambda: built().digest)
+def node_image(bundles: Bundles = (None,)) -> NodeImage:
+    """Return the image that `build_image` would build. Reads only the manifests yet, so it needs no shell."""
+    manifests, built = _manifests(bundles), cache(lambda: build_image(bundles))
+    return NodeImage(
+        name=image_name([*map(_engine, manifests)]),
+        arches=tuple(manifest.arch for manifest in manifests),
+        build_command=_build_command(manifests[0]),
+        archive=lambda: built().archive,
+        digest=lambda: built().digest,
+    )
 
 
-def _engine(bundle: Path | None) -> EngineFiles:
-    manifest, contents = read_bundle(bundle or default_bundle())
-    modes = {file.path: int(file.mode, 8) for file in manifest.files}
+def _manifests(bundles: Bundles) -> list[Manifest]:
+    """Pods move between nodes with their data, so all processors must get the same version."""
+    found = [read_manifest(bundle or default_bundle()) for bundle in bundles]
+    if len({(one.product, one.version) for one in found}) > 1 or len({one.arch for one in found}) < len(found):
+        has = ", ".join(f"{one.product} {one.version} for {one.arch}" for one in found)
+        text = f"the bundles have {has}; wanted one version, and one bundle for each processor"
+        raise PlanError("bundles-unlike", text, hint=f"{_build_command(found[0])} --arch PROCESSOR")
+    return found
+
+
+def _build_command(like: Manifest) -> str:
+    """The command that builds the same engine with a shell, without `--arch`."""
+    origins = (one.origin for one in like.packages if one.name == f"{like.product}-server")
+    suite = next(origins, "stable").split()[-1].removesuffix("-security").removesuffix("-updates")
+    return f"shardwright bundle build --product {like.product} --version {like.version} --suite {suite} --with-shell"
+
+
+def _image(bundle: Path, busybox: Path | None) -> Image:
+    manifest, contents = read_bundle(bundle)
+    if SHELL in contents:
+        return engine_image(_engine(manifest), contents, own_shell(contents[SHELL]))
+    if manifest.arch != platform.machine():
+        text = f"{bundle} has no shell, and the programs of this machine do not run on {manifest.arch}"
+        raise ApplyError("image-no-busybox", text, hint=f"{_build_command(manifest)} --arch {manifest.arch}")
+    return engine_image(_engine(manifest), contents, surroundings(busybox))
+
+
+def _engine(manifest: Manifest) -> EngineFiles:
     return EngineFiles(
         product=manifest.product,
         version=manifest.version,
         arch=manifest.arch,
-        files={path: (data, modes[path]) for path, data in contents.items()},
+        files={file.path: (int(file.mode, 8), file.sha256) for file in manifest.files},
         links=dict(manifest.links),
         interpreters=tuple((i.path, i.offset, i.size) for i in manifest.interpreters),
         loader=manifest.loader,

@@ -9,7 +9,7 @@ from functools import partial
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.environment import Environment
-from shardwright.app.kubernetes_nodes import ready_nodes, with_engine_image
+from shardwright.app.kubernetes_nodes import ready_nodes, unready_nodes, with_engine_image
 from shardwright.model.certificates import Certificates
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.kubeconfig import login
@@ -45,6 +45,7 @@ def open_pods(
         platform = KubernetesPlatform(spec, api, clock, processes, lock, restart, creates_pods, allowed)
         platform.certificates = environment.certificates if connects else None
         platform.prepare = lambda: ready_nodes(spec, image, api)
+        platform.unready = lambda: unready_nodes(spec, image)
         yield replace(environment, places=platform.places), platform
     finally:
         api.close()

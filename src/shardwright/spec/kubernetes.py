@@ -17,7 +17,7 @@ from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import Access, Domain, HostSpec, KubernetesSpec, Product
 from shardwright.spec.quantity import bytes_of_quantity
 from shardwright.spec.schema import EngineSection, KubernetesSection, NodeSection, PersistenceSection
-from shardwright.spec.security import ssh_login
+from shardwright.spec.security import local_path, ssh_login
 
 LONGEST_NAME = 40
 """Maximum length of the cluster's name. Labels have 63 characters; the rest is for shard, ordinal and hash."""
@@ -87,6 +87,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
     return KubernetesSpec(
         image=section.image,
         nodes=tuple(_node(draft, section, node) for node in section.nodes),
+        bundles=tuple(str(local_path(draft, bundle)) for bundle in section.bundles),
         pull_policy=str(section.imagePullPolicy),
         context=section.context,
         kubeconfig=str(draft.directory / path) if section.kubeconfig else "",
@@ -155,6 +156,16 @@ def _engine(draft: Draft, section: KubernetesSection | None) -> None:
         if getattr(engine, name):
             hint = "the image holds the engine: kubernetes.image"
             draft.refuse("not-on-kubernetes", ("engine", name), name, "none with platform: kubernetes", hint, key=True)
+    _bundles(draft, section, bundled=bundled)
+
+
+def _bundles(draft: Draft, section: KubernetesSection, *, bundled: bool) -> None:
+    at = ("kubernetes", "bundles")
+    if section.bundles and not bundled:
+        draft.refuse("bundle-not-bundled", at, "bundles", "them only with engine: bundled, and no image", key=True)
+    for index, bundle in enumerate(section.bundles):
+        if not (path := local_path(draft, bundle)).is_file():
+            draft.refuse("bundle-missing", (*at, index), f"no file {path}", "a bundle", "shardwright bundle build")
 
 
 def _memory(draft: Draft, section: KubernetesSection) -> None:

@@ -276,6 +276,7 @@ class KubernetesSpec:
     Attributes:
         image: image of the server, with tag or digest; empty until the image of the bundled engine is built.
         nodes: nodes that pods may use, and how ssh reaches them; empty if shardwright does not prepare the nodes.
+        bundles: paths of the bundles for nodes with another processor than that of `engine`.
         pull_policy: when a node pulls the image, as in Kubernetes.
         context: context of the kubeconfig; empty for the current one.
         kubeconfig: path on the control machine; empty for the default files.
@@ -298,6 +299,7 @@ class KubernetesSpec:
 
     image: str
     nodes: tuple[HostSpec, ...] = ()
+    bundles: tuple[str, ...] = ()
     pull_policy: str = "IfNotPresent"
     context: str = ""
     kubeconfig: str = ""

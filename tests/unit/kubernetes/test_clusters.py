@@ -140,7 +140,7 @@ def test_the_image_is_looked_for_where_k3s_has_it_also_beside_docker(tmp_path: P
     for name, digest in (("ctr", "of-docker"), ("k3s", "of-k3s")):
         (tmp_path / name).write_text(f"#!/bin/sh\necho 'wanted type sha256:{digest}'\n")
         (tmp_path / name).chmod(0o755)
-    script = f"PATH={tmp_path}:$PATH\n{look(NodeImage('wanted', '', bytes, str))}"
+    script = f"PATH={tmp_path}:$PATH\n{look(NodeImage('wanted', (), '', bytes, str))}"
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
     assert "image\tsha256:of-k3s\n" in done.stdout
 

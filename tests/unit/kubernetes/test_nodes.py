@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import os
+import platform
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
 
-from shardwright.app.engine_image import node_image
+from shardwright.app.engine_image import build_image, node_image
 from shardwright.errors import ShardwrightError
 from shardwright.model.script_output import Output
+from shardwright.platforms.hosts.bundle.archive import describe, read_manifest, write_bundle
+from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.kubernetes.control.make_directories import make_directories
-from shardwright.platforms.kubernetes.control.prepare_nodes import prepare_nodes
+from shardwright.platforms.kubernetes.control.prepare_nodes import forecast_nodes, prepare_nodes
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.static_volumes import StaticVolume
 from shardwright.spec.model import HostSpec
 
 NOW = 1_800_000_000.0
-IMAGE = NodeImage("shardwright.invalid/valkey:9", "x86_64", lambda: b"archive", lambda: "sha256:1")
+IMAGE = NodeImage("shardwright.invalid/valkey:9", ("x86_64",), "build", lambda: b"archive", lambda: "sha256:1")
 READY = {
     "hostname": "n1",
     "arch": "x86_64",
@@ -69,6 +74,38 @@ def test_an_image_is_named_without_making_it(tmp_path: Path, monkeypatch: pytest
     """Commands that only read also need the name, on machines without busybox."""
     monkeypatch.setenv("PATH", str(tmp_path))
     assert node_image().name.startswith("shardwright.invalid/valkey:")
+
+
+def test_a_node_without_a_bundle_stops_all_changes_until_there_is_one() -> None:
+    nodes = nodes_with({"n1": READY | {"overcommit": "0"}, "n2": READY | {"hostname": "n2", "arch": "aarch64"}})
+    with pytest.raises(ShardwrightError, match="build --arch aarch64; then add the file to kubernetes\\.bundles"):
+        prepare_nodes(NODES, IMAGE, nodes, lambda: NOW)
+    assert [error.code for error in forecast_nodes(NODES, IMAGE, nodes, lambda: NOW)[0].refusals] == [
+        "node-architecture"
+    ]
+    assert nodes.changed_on == {}
+    assert prepare_nodes(NODES[1:], replace(IMAGE, arches=("x86_64", "aarch64")), nodes, lambda: NOW)
+
+
+@pytest.mark.parametrize(
+    ("other", "code"),
+    [
+        ({}, "image-no-busybox"),
+        ({"version": "8.1.1"}, "bundles-unlike"),
+        ({"arch": platform.machine()}, "bundles-unlike"),
+    ],
+)
+def test_a_second_bundle_needs_another_processor_the_same_version_and_a_shell(
+    other: dict[str, Any], code: str, tmp_path: Path
+) -> None:
+    arch = "x86_64" if platform.machine() == "aarch64" else "aarch64"
+    usual = read_manifest(default_bundle())
+    server = describe(usual.server, b"server", 0o755)
+    small = replace(usual, arch=arch, files=(server,), links=(), interpreters=(), licences=(), loader="")
+    write_bundle(replace(small, **other), {server.path: b"server"}, tmp_path / "bundle")
+    with pytest.raises(ShardwrightError, match="--with-shell --arch") as refused:
+        build_image([tmp_path / "bundle", None])
+    assert refused.value.code == code
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give directories to user 999")

@@ -18,17 +18,19 @@ def image() -> None:
 @click.option("--out", type=click.Path(dir_okay=False, path_type=Path), required=True, help="The archive to write.")
 @click.option(
     "--bundle",
+    "bundles",
     type=click.Path(path_type=Path),
-    help="Bundle from `shardwright bundle build`. Default: the one in this package.",
+    multiple=True,
+    help="Bundle from `shardwright bundle build`; one for each processor. Default: the one in this package.",
 )
 @click.option(
     "--busybox", type=click.Path(path_type=Path), help="Shell for the image. Default: this machine's busybox."
 )
 @exits_with_code
-def image_build(out: Path, bundle: Path | None, busybox: Path | None) -> None:
+def image_build(out: Path, bundles: tuple[Path, ...], busybox: Path | None) -> None:
     """Write an engine as an OCI archive and print the image's name and digest."""
     from shardwright.app.engine_image import build_image, write_image
 
-    built = build_image(bundle, busybox)
+    built = build_image(bundles or (None,), busybox)
     write_image(built, out)
     click.echo(f"{built.name}\n{built.digest}")

@@ -26,13 +26,15 @@ class NodeImage:
 
     Attributes:
         name: its name on the nodes.
-        arch: the processor that it runs on, as `uname -m` names it.
+        arches: the processors that it runs on, as `uname -m` names them.
+        build_command: the command that builds a bundle for another processor, without its `--arch`.
         archive: builds the OCI archive.
         digest: builds it, and gives its ``sha256:...``.
     """
 
     name: str
-    arch: str
+    arches: tuple[str, ...]
+    build_command: str
     archive: Callable[[], bytes] = field(repr=False)
     digest: Callable[[], str] = field(repr=False)
 

@@ -10,7 +10,7 @@ import hashlib
 import io
 import json
 import tarfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -38,26 +38,29 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """An image with one layer.
+    """An image with one layer, or an index of such images.
 
     Attributes:
-        digest: ``sha256:...`` of its manifest. Container runtimes identify the image by it. It does not depend on the
-            name.
-        manifest: the manifest as bytes.
-        blobs: the manifest and its parts, by their SHA-256 hash (hexadecimal).
+        descriptor: refers to its manifest, or to the index.
+        blobs: all its parts, by their SHA-256 hash (hexadecimal).
+        arch: its processor; empty for an index.
     """
 
-    digest: str
-    manifest: bytes
+    descriptor: Mapping[str, Any]
     blobs: Mapping[str, bytes]
+    arch: str = ""
+
+    @property
+    def digest(self) -> str:
+        """``sha256:...``. Container runtimes identify the image by it. It does not depend on the name."""
+        return str(self.descriptor["digest"])
 
     def archive(self, name: str) -> bytes:
         """The OCI archive.
 
         A container runtime imports the image from it as `name`, which must have a registry and a tag.
         """
-        described = _described("manifest.v1+json", self.manifest)
-        named = {**described, "annotations": {"io.containerd.image.name": name}}
+        named = {**self.descriptor, "annotations": {"io.containerd.image.name": name}}
         return _tar(
             [
                 Entry("oci-layout", 0o644, _json({"imageLayoutVersion": "1.0.0"})),
@@ -80,8 +83,7 @@ def image(arch: str, entries: Iterable[Entry], container: Mapping[str, Any]) -> 
     packed = _described("layer.v1.tar", layer)
     config = _json(
         {
-            "architecture": ARCHITECTURES[arch],
-            "os": "linux",
+            **_platform(arch),
             "config": dict(container),
             "rootfs": {"type": "layers", "diff_ids": [packed["digest"]]},
         }
@@ -95,7 +97,21 @@ def image(arch: str, entries: Iterable[Entry], container: Mapping[str, Any]) -> 
         }
     )
     blobs = {hashlib.sha256(data).hexdigest(): data for data in (layer, config, manifest)}
-    return Image(f"sha256:{hashlib.sha256(manifest).hexdigest()}", manifest, blobs)
+    return Image(_described("manifest.v1+json", manifest), blobs, arch)
+
+
+def joined(images: Sequence[Image]) -> Image:
+    """One image with those for several processors. It has the same digest on all of them."""
+    if len(images) == 1:
+        return images[0]
+    listed = [{**one.descriptor, "platform": _platform(one.arch)} for one in sorted(images, key=lambda one: one.arch)]
+    index = _json({"schemaVersion": 2, "mediaType": f"{_KIND}.index.v1+json", "manifests": listed})
+    blobs = {digest: data for one in images for digest, data in one.blobs.items()}
+    return Image(_described("index.v1+json", index), {**blobs, hashlib.sha256(index).hexdigest(): index})
+
+
+def _platform(arch: str) -> dict[str, str]:
+    return {"architecture": ARCHITECTURES[arch], "os": "linux"}
 
 
 def _described(kind: str, data: bytes) -> dict[str, Any]:

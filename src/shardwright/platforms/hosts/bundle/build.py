@@ -27,7 +27,7 @@ from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bundle.apt import DEB_ARCH, KEYRING, Apt, Mirrors, own_mirrors
 from shardwright.platforms.hosts.bundle.archive import describe, sha256_of, verify_bundle, write_bundle
 from shardwright.platforms.hosts.bundle.elf import Elf, is_elf, read_elf
-from shardwright.platforms.hosts.bundle.manifest import Interpreter, Manifest, Signature, SourcePackage
+from shardwright.platforms.hosts.bundle.manifest import SHELL, Interpreter, Manifest, Signature, SourcePackage
 
 DEFAULT_SUITES = ("stable", "stable-backports")
 """The suites to try, in this order. The first one that has a fitting version is used."""
@@ -53,6 +53,7 @@ class BuildRequest:
         keyring: keys whose signatures are accepted.
         allow_expired: accept a signed Release file that has expired, for snapshots of the archive. The manifest records
             this.
+        with_shell: add busybox, which a container image needs.
     """
 
     product: str = "valkey"
@@ -64,6 +65,7 @@ class BuildRequest:
     security_mirror: str | None = None
     keyring: Path = KEYRING
     allow_expired: bool = False
+    with_shell: bool = False
 
     @property
     def mirrors(self) -> Mirrors:
@@ -140,7 +142,7 @@ class _Build:
             packages, wanted = self._chosen()
         for path in packages.download(*wanted):
             self._unpack(path)
-        programs = self._programs()
+        programs = self._programs() | self._shell(packages)
         libraries, loader = self._closure(packages, programs)
         contents = {f"lib/{name}": path.read_bytes() for name, path in libraries.items()}
         interpreters, links = [], []
@@ -213,6 +215,13 @@ class _Build:
             kept.append((data, same))
             found[name] = same
         return found
+
+    def _shell(self, packages: Packages) -> dict[str, Path]:
+        """Busybox by its name, if it is wanted. Debian 12 has it in /bin, later ones in /usr/bin."""
+        if not self.request.with_shell:
+            return {}
+        root = self._unpack(packages.download("busybox")[0]).root
+        return {os.path.basename(SHELL): root / "usr" / SHELL if (root / "usr" / SHELL).exists() else root / SHELL}
 
     def _closure(self, packages: Packages, programs: dict[str, Path]) -> tuple[dict[str, Path], str]:
         """All libraries that the programs need, by soname, and the loader's name. Downloads missing packages."""

@@ -15,6 +15,8 @@ from shardwright.errors import Problem, SpecError
 
 FORMAT = 1
 MANIFEST = "manifest.json"
+SHELL = "bin/busybox"
+"""Only bundles for container images have it."""
 _PATH = r"[A-Za-z0-9][A-Za-z0-9_.+-]*(?:/[A-Za-z0-9][A-Za-z0-9_.+-]*)*"
 
 

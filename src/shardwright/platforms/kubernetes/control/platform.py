@@ -25,7 +25,7 @@ from shardwright.platforms.kubernetes.control.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.look_pods import Places
 from shardwright.platforms.kubernetes.control.lost_nodes import fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
-from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, pod_drift
+from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, node_drift, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.refresh_files import refresh_files, unconfirmed_files
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
@@ -89,6 +89,7 @@ class KubernetesPlatform:
         places: nodes, zones and addresses of the pods. `seats` fills it in.
         certificates: the certificate of the pods; None without TLS.
         prepare: prepares the nodes for pods before objects are written. Returns the changes as text.
+        unready: tells what `prepare` would change on the nodes.
     """
 
     spec: ClusterSpec
@@ -102,6 +103,7 @@ class KubernetesPlatform:
     places: Places = field(default_factory=Places)
     certificates: Certificates | None = None
     prepare: Callable[[], Iterable[str]] = tuple
+    unready: Callable[[], Sequence[PlaceForecast]] = tuple
     _written: list[ObjectChange | str] = field(default_factory=list)
     _named: Collection[str] = ()
     _appendonly: str = ""
@@ -235,8 +237,9 @@ class KubernetesPlatform:
         return tuple(f"{kind} {one['metadata']['name']}" for kind, ones in found.items() for one in ones)
 
     def forecast(self) -> Iterable[PlaceForecast]:
-        """See `Platform.forecast`. Lists the objects that would be written."""
-        return (PlaceForecast(self.api.namespace, tuple(map(str, compare(self.api, self._wanted(), (CONSENT,))))),)
+        """See `Platform.forecast`. Lists the changes on nodes, and the objects that would be written."""
+        changes = compare(self.api, self._wanted(), (CONSENT,))
+        return *self.unready(), PlaceForecast(self.api.namespace, tuple(map(str, changes)))
 
     def findings(self) -> Iterable[Finding]:
         """See `Platform.findings`."""
@@ -266,7 +269,10 @@ class KubernetesPlatform:
         changes = compare(self.api, wanted, (CONSENT,))
         rows = [row for change in changes for row in rows_of(change)]
         rows += added_fields(self.api, wanted)
-        return HostDrift((*rows, *pod_drift(self.api, self.spec, self._failing())), unseen=(Truth.KERNEL,))
+        rows += pod_drift(self.api, self.spec, self._failing())
+        nodes = self.unready()
+        seen = nodes and not any(node.unseen for node in nodes)
+        return HostDrift((*rows, *node_drift(nodes)), unseen=() if seen else (Truth.KERNEL,))
 
     def fault(self, target: DrillTarget, seconds: float) -> Fault:  # noqa: ARG002 - as the seam has it
         """See `Platform.fault`. Deletes the target's pods by force."""

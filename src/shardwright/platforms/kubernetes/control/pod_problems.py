@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.placement import PlaceForecast
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.lost_nodes import silent_nodes
@@ -33,6 +34,14 @@ def failing_pods(api: Api, wait: PodWait, cluster: str, names: Collection[str]) 
         else:
             continue
         yield Finding("pod-down", Severity.ERROR, name, f"pod {name}: {text}", hint)
+
+
+def node_drift(nodes: Iterable[PlaceForecast]) -> Iterator[Drift]:
+    """What the prepared nodes have lost, and what would make a deploy refuse them."""
+    for node in nodes:
+        found = [(f"a deploy would {change}", Fix.DEPLOY, _DEPLOY) for change in node.changes]
+        found += [(error.message, Fix.PERSON, error.hint) for error in node.refusals]
+        yield from (Drift("drift-node", Truth.KERNEL, node.place, "node", "prepared", *one) for one in found)
 
 
 def pod_drift(api: Api, spec: ClusterSpec, failing: Iterable[Finding]) -> Iterator[Drift]:

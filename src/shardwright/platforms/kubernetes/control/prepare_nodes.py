@@ -11,8 +11,10 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
+from shardwright.model.placement import PlaceForecast
 from shardwright.model.script_output import Output
 from shardwright.platforms.kubernetes.nodes import SKEW, NodeImage, NodeState, lacks, look, node_state, prepare
+from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES
 from shardwright.ports import Shell
 from shardwright.spec.model import HostSpec
 
@@ -45,12 +47,7 @@ def prepare_nodes(
         ShardwrightError: all problems on all nodes. Codes: ``node-not-ready``, ``node-no-containerd``, ``node-clock``,
             ``node-hostname``, ``node-architecture``, and those of failed changes.
     """
-
-    def looked(node: HostSpec) -> NodeState:
-        began = now()
-        state = _state(node, shell.read(node, look(image), seconds=LOOK_SECONDS), began, now())
-        _judge(node, state, image)
-        return state
+    states, digest = _look(nodes, image, shell, now)
 
     def prepared(node: HostSpec) -> PreparedNode:
         state, began = states[node], now()
@@ -61,11 +58,37 @@ def prepare_nodes(
             raise ApplyError("node-not-ready", text, hint="something else on the node changes it back: look for it")
         return PreparedNode(node, tuple(lack.text for lack in missing))
 
+    return tuple(on_each(nodes, prepared))
+
+
+def forecast_nodes(
+    nodes: Sequence[HostSpec], image: NodeImage | None, shell: Shell, now: Callable[[], float], *, nfs: bool = False
+) -> tuple[PlaceForecast, ...]:
+    """What `prepare_nodes` would do with these arguments, or why it would refuse. Changes nothing."""
+    try:
+        states, digest = _look(nodes, image, shell, now)
+    except ShardwrightError as error:
+        refused = error.code.startswith(("node-", "image-", "bundle"))
+        return (PlaceForecast("nodes", refusals=(error,)) if refused else PlaceForecast("nodes", unseen=error),)
+    missing = {node: lacks(image, state, nfs=nfs, digest=digest) for node, state in states.items()}
+    return tuple(PlaceForecast(node.name, tuple(lack.text for lack in found)) for node, found in missing.items())
+
+
+def _look(
+    nodes: Sequence[HostSpec], image: NodeImage | None, shell: Shell, now: Callable[[], float]
+) -> tuple[dict[HostSpec, NodeState], str]:
+    """The state of each node, and the digest that the image must have."""
+
+    def looked(node: HostSpec) -> NodeState:
+        began = now()
+        state = _state(node, shell.read(node, look(image), seconds=LOOK_SECONDS), began, now())
+        _judge(node, state, image)
+        return state
+
     states = dict(zip(nodes, on_each(nodes, looked), strict=True))
     if errors := _same_names(states):
         raise merged(errors, subject="nodes")
-    digest = _digest(image, states) if image is not None else ""
-    return tuple(on_each(nodes, prepared))
+    return states, _digest(image, states) if image is not None else ""
 
 
 def on_each(nodes: Sequence[HostSpec], work: Callable[[HostSpec], A]) -> list[A]:
@@ -111,9 +134,11 @@ def _judge(node: HostSpec, state: NodeState, image: NodeImage | None) -> None:
         text = f"{node.name}: containerd does not answer: {state.silent}"
         hint = "is this a node of the cluster? With another container runtime, give it the image by hand"
         raise ObservationError("node-no-containerd", text, hint=hint)
-    if image is not None and state.arch != image.arch:
-        text = f"{node.name}: its processor is {state.arch}, and the bundled engine is for {image.arch}"
-        hint = "name an image for all architectures in kubernetes.image, or remove the node from kubernetes.nodes"
+    if image is not None and state.arch not in image.arches:
+        text = f"{node.name}: its processor is {state.arch}, and the bundled engine is for {', '.join(image.arches)}"
+        hint = "name an image for it in kubernetes.image, or remove the node from kubernetes.nodes"
+        if state.arch in ARCHITECTURES:
+            hint = f"{image.build_command} --arch {state.arch}; then add the file to kubernetes.bundles"
         raise ObservationError("node-architecture", text, hint=hint)
     if abs(state.skew) > SKEW:
         text = f"{node.name}: its clock is {abs(state.skew):.0f} s {'ahead' if state.skew > 0 else 'behind'}"
