@@ -75,7 +75,7 @@ def _manifests(bundles: Bundles) -> list[Manifest]:
 
 def _build_command(like: Manifest) -> str:
     """The command that builds the same engine with a shell, without `--arch`."""
-    origins = (one.origin for one in like.packages if one.name == f"{like.product}-server")
+    origins = (one.origin for one in like.packages if one.name.startswith(like.product))
     suite = next(origins, "stable").split()[-1].removesuffix("-security").removesuffix("-updates")
     return f"shardwright bundle build --product {like.product} --version {like.version} --suite {suite} --with-shell"
 
