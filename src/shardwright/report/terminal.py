@@ -14,8 +14,6 @@ from collections.abc import Callable
 from typing import TextIO
 
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, SpinnerColumn, TaskID, TextColumn, TimeElapsedColumn
-from rich.progress import Progress as Bars
 from rich.text import Text
 
 from shardwright.model.progress import Moment, Progress, ProgressEvent
@@ -105,9 +103,12 @@ class TerminalProgress:
     """
 
     def __init__(self, console: Console) -> None:
-        columns = (SpinnerColumn(), TextColumn("{task.description}"), BarColumn(bar_width=20), MofNCompleteColumn())
-        self._bars = Bars(*columns, TimeElapsedColumn(), console=console, transient=True, redirect_stdout=False)
-        self._tasks: dict[str, TaskID] = {}
+        from rich import progress as bars  # runs without a terminal don't need its imports
+
+        columns = (bars.SpinnerColumn(), bars.TextColumn("{task.description}"), bars.BarColumn(bar_width=20))
+        counts = (bars.MofNCompleteColumn(), bars.TimeElapsedColumn())
+        self._bars = bars.Progress(*columns, *counts, console=console, transient=True, redirect_stdout=False)
+        self._tasks: dict[str, bars.TaskID] = {}
         self._began: dict[str, float] = {}
         self._started: set[str] = set()
         self._lock = threading.Lock()
