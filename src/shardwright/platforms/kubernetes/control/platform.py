@@ -105,6 +105,7 @@ class KubernetesPlatform:
     prepare: Callable[[], Iterable[str]] = tuple
     unready: Callable[[], Sequence[PlaceForecast]] = tuple
     _written: list[ObjectChange | str] = field(default_factory=list)
+    _brought: tuple[Manifest, ...] = ()
     _named: Collection[str] = ()
     _appendonly: str = ""
     _volumes: tuple[Finding, ...] = ()
@@ -186,7 +187,7 @@ class KubernetesPlatform:
         self._progress = progress
         pods = read_pods(self.api, self.spec.name)
         if self.creates_pods:
-            existed, pods = bool(pods), self._bring()
+            existed, pods = bool(pods), self._bring(pods)
             if existed:  # an earlier run may have ended right after it wrote the configuration
                 self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
         elif not pods:
@@ -207,7 +208,7 @@ class KubernetesPlatform:
             self._write(m for m in wanted if m.kind == "ConfigMap")
         if any(finding.code == "spare-in-cluster" for finding in report.findings):
             return
-        self._write(m for m in wanted if m.kind == "StatefulSet")
+        self._write(m for m in wanted if m.kind == "StatefulSet" and m not in self._brought)
         self._written += label_unused(self.api, read_claims(self.api, self.spec), self._pod_names, add=True)
         self._written += delete_unused_scripts(self.api, self.spec)
         names = {(m.kind, m.name) for m in wanted}
@@ -285,9 +286,9 @@ class KubernetesPlatform:
 
         return PodWait(self.api, self.clock, self.spec.name, tell)
 
-    def _bring(self) -> dict[str, PodState]:
+    def _bring(self, pods: dict[str, PodState]) -> dict[str, PodState]:
         """Update the nodes and the objects, unless any is refused. Then wait for the pods."""
-        claims, pods = read_claims(self.api, self.spec), read_pods(self.api, self.spec.name)
+        claims = read_claims(self.api, self.spec)
         refuse_other_mode(self.spec, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
         refuse_image_change(pods.values(), pods_of(self.spec).image)
@@ -302,7 +303,7 @@ class KubernetesPlatform:
             # `settle` writes these at the end. Check now whether that is allowed, before anything is written.
             wanted = self._manifests(wanted_members(self.spec))
             compare(self.api, (m for m in wanted if m.kind == "StatefulSet"), self.allowed)
-        made = self._manifests(members, self._appendonly)
+        made = self._brought = self._manifests(members, self._appendonly)
         names = self._pod_names
         if all(pod.leaving for pod in pods.values()):  # after a removal, surplus pods start, too
             names = [f"{set_name(self.spec.name, shard)}-{n}" for shard in members for n in range(members[shard])]
