@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import platform
 import re
 import subprocess
@@ -30,14 +31,19 @@ def tool_image(name: str, project: Mapping[str, str]) -> bytes:
     linked = [python, *(path for path in paths if path.suffix == ".so")]
     needed = subprocess.run(["ldd", *linked], capture_output=True, text=True, timeout=120).stdout
     paths |= {Path(path) for path in re.findall(r"(/\S+) \(0x", needed)}
-    files = {str(path): path.read_bytes() for path in paths if path.is_file()} | {**around.libraries}
-    files["/bin/shardwright"] = f'#!/bin/sh\nexec {python} -m shardwright.frontends.cli "$@"\n'.encode()
+    files = {_inside(path): path.read_bytes() for path in paths if path.is_file()} | {**around.libraries}
+    files["/bin/shardwright"] = f'#!/bin/sh\nexec {_inside(python)} -m shardwright.frontends.cli "$@"\n'.encode()
     files |= {f"/project/{path}": text.encode() for path, text in project.items()}
     entries = [Entry(path[1:], 0o755, data) for path, data in files.items()]
     entries += [Entry(f"bin/{tool}", link="busybox") for tool in around.applets if tool != "busybox"]
     entries.append(Entry("bin/busybox", 0o755, around.busybox))
-    variables = ["PATH=/bin", f"PYTHONPATH={ROOT / 'src'}:{sysconfig.get_path('purelib')}"]
+    variables = ["PATH=/bin", f"PYTHONPATH={_inside(ROOT / 'src')}:{_inside(Path(sysconfig.get_path('purelib')))}"]
     return image(platform.machine(), _with_parents(entries), {"Env": variables, "WorkingDir": "/project"}).archive(name)
+
+
+def _inside(path: Path) -> str:
+    """The path in the image. Pods mount a volume on /tmp, which would hide a checkout there."""
+    return os.path.normpath(f"/opt{path}" if path.parts[1] == "tmp" else path)
 
 
 def _installed(package: str, seen: set[str]) -> Iterator[Path]:
