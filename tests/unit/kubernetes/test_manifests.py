@@ -55,6 +55,14 @@ def test_users_and_passwords_are_in_the_secret_alone() -> None:
             assert password not in public
 
 
+def test_the_kubelet_need_not_walk_through_a_volume_of_the_nfs_driver() -> None:
+    """It would for an fsGroup, and root_squash forbids that. User 999 must still be able to read the Secret."""
+    found = parsed(pods(SPEC.replace("  resources:", "  storage: {provisioner: nfs.csi.k8s.io}\n  resources:")))
+    pod = found["StatefulSet cache-shard-1"]["spec"]["template"]["spec"]
+    assert "fsGroup" not in pod["securityContext"]
+    assert [volume["secret"]["defaultMode"] for volume in pod["volumes"] if "secret" in volume] == [0o444]
+
+
 def test_a_setting_changes_no_pod_template() -> None:
     """Else a setting that servers take while they run would ask for a restart of all."""
     before, after = pods(), pods(SPEC.replace("600mb", "500mb"))

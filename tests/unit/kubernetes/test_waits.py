@@ -111,6 +111,24 @@ def test_a_pod_keeps_its_node_until_the_other_member_of_its_shard_has_a_volume()
         assert f"DELETE {SPACE}/pods/one-0" in there.asked
 
 
+def test_an_outdated_pod_that_waits_for_its_mount_is_replaced() -> None:
+    old = pod(CREATING, {})
+    old["metadata"]["labels"] = {"shardwright/shard": "one", "controller-revision-hash": "old"}
+    stateful_set = {
+        "metadata": {"generation": 1, "labels": {"shardwright/shard": "one"}},
+        "status": {"observedGeneration": 1, "updateRevision": "new"},
+    }
+    event = {"type": "Warning", "reason": "FailedMount", "involvedObject": {"uid": "u", "name": "one-0"}}
+    with api_server() as there:
+        clock = VirtualClock()
+        there.put("/apis/apps/v1/namespaces/pods/statefulsets/one", stateful_set)
+        there.put(f"{SPACE}/pods/one-0", old)
+        there.put(f"{SPACE}/events/e", event)
+        clock.after(3, lambda: there.put(f"{SPACE}/pods/one-0", pod({"running": {}}, {})))
+        PodWait(Api(there.login, "", clock), clock, "cache", lambda *_: None).until_running(["one-0"])
+        assert f"DELETE {SPACE}/pods/one-0" in there.asked
+
+
 def test_a_mirror_or_digest_that_a_webhook_added_is_no_other_image() -> None:
     found = PodState("p", "u", "s", "n", True, False, "r", "mirror.example/hub/valkey/valkey:9.1@sha256:ab")
     wanted = (

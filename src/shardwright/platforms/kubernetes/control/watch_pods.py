@@ -119,9 +119,9 @@ class PodWait:
                 missing = [p.name for p in starting if waited - since.setdefault(p.starting, waited) < CHECK_LIMIT]
             if not missing:
                 return pods
-            stuck = [pods[n] for n in missing if n in pods and pods[n].reason and not pods[n].leaving]
-            replaced = self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}
-            reasons = self._reasons(missing, pods, waited) | replaced
+            reasons = self._reasons(missing, pods, waited)
+            stuck = [pods[n] for n in missing if n in pods and _is_stuck(pods[n], reasons[n][0])]
+            reasons |= self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}
             hopeless = {reason for reason, _ in reasons.values()} & HOPELESS.keys()
             if not refusals.hold(name for name, (reason, _) in reasons.items() if reason == _REFUSED):
                 hopeless.discard(_REFUSED)
@@ -203,6 +203,11 @@ def _why(pod: PodState | None) -> tuple[str, str]:
     if "Image" in pod.reason:  # other nodes may have it, and the kubelet does not name its own
         return pod.reason, f"{pod.words}, on node {pod.node}"
     return pod.reason, pod.words
+
+
+def _is_stuck(pod: PodState, reason: str) -> bool:
+    """Whether a pod has failed to start. Only an event tells about a failed mount, and it stays after a later success."""
+    return not pod.leaving and bool(pod.reason or (reason == "FailedMount" and not pod.running))
 
 
 def _runs(pod: PodState | None, old: str) -> bool:
