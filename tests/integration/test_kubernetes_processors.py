@@ -24,7 +24,7 @@ EMULATED = """
 mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
 cat /usr/lib/binfmt.d/qemu-aarch64.conf >/proc/sys/fs/binfmt_misc/register
 mount --rbind /dev dev && mount --rbind /proc proc
-PATH=/usr/local/bin:/bin:$PATH exec chroot . /bin/sh -c "$1"
+LC_ALL=C PATH=/usr/local/bin:/bin:$PATH exec chroot . /bin/sh -c "$1"
 """
 """Runs a script in an image. The emulator is registered only in its user namespace, which needs Linux 6.7."""
 SERVE = """
@@ -46,6 +46,7 @@ def build(directory: Path, *words: str) -> Path:
 
 def as_on_aarch64(node: Node, name: str, script: str) -> str:
     """Let the node's containerd unpack the image for aarch64, and run a script in that. Returns its output."""
+    node.exec("mkdir", "-p", "/run/node/arm")
     node.exec(*CTR, "mount", "--rw", "--platform=linux/arm64", name, "/run/node/arm", timeout=300)
     try:
         for program in ("valkey-server", "busybox"):
@@ -100,5 +101,6 @@ def test_a_node_with_another_processor_gets_its_engine_by_the_command_of_the_hin
     assert (by_hand[0], by_hand[1] in listed.pop()) == (name, True)
     node.exec(*CTR, "import", "--platform=linux/arm64", "/run/node/both.tar", timeout=300)
     assert as_on_aarch64(node, name, SERVE) == "on aarch64\nPONG\n"
+    lab.kubectl("delete", "clusterrolebinding", "mixed")
     for one in lab.nodes:
         one.exec(*CTR, "remove", name)
