@@ -77,7 +77,8 @@ def _build_command(like: Manifest) -> str:
     """The command that builds the same engine with a shell, without `--arch`."""
     origins = (one.origin for one in like.packages if one.name.startswith(like.product))
     suite = next(origins, "stable").split()[-1].removesuffix("-security").removesuffix("-updates")
-    return f"shardwright bundle build --product {like.product} --version {like.version} --suite {suite} --with-shell"
+    product = " --product redis" if like.product == "redis" else ""
+    return f"shardwright bundle build --version {like.version} --suite {suite} --with-shell" + product
 
 
 def _image(bundle: Path, busybox: Path | None) -> Image:
