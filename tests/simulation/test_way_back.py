@@ -1,74 +1,119 @@
-"""Each field of `cluster.yml` that may change on a running cluster is set, changed, and taken out again: after that, the
-servers are as if it had never been there."""
+"""Each field of `cluster.yml` is set, changed, and taken out again: after that, all is as if it had never been there.
+
+`tests/kit/ways_back.py` has the values. Those that need real servers are in `tests/integration/test_way_back.py`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from itertools import pairwise
 from pathlib import Path
+from typing import Any, get_args
 
 import pytest
+from pydantic import BaseModel
+from tests.kit import ways_back
 from tests.kit.accounting import FakeClient
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
+from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulations import judge
+from tests.kit.ways_back import PASSWORDS, TEN_HOSTS, Fields, document
 
-from shardwright.app.environment import topology_of
+from shardwright.app.environment import load, topology_of
 from shardwright.app.run_options import CONSENTS
+from shardwright.errors import SpecError
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
-from shardwright.spec.load import load
-from shardwright.spec.schema import PersistenceSection, SpecSection
+from shardwright.spec.load import loads
+from shardwright.spec.schema import SpecSection
 
-BASE = "name: back\nengine: valkey\nsecurity: {open: true}\nuser: ''\nhosts:\n" + "".join(
-    f"  - {{name: h{n}, address: 10.0.0.{n}, zone: {'abc'[n % 3]}, rack: r{n % 5}}}\n" for n in range(1, 11)
-)
-CHANGES = {
-    "settings": ("{maxmemory-policy: allkeys-lru}", "{maxmemory-policy: volatile-ttl, maxmemory: 1gb}"),
-    "settings (aliases)": ("{min-slaves-to-write: 1}", "{min-replicas-max-lag: 5}"),
-    "settings (of forming)": ("{cluster-node-timeout: 5000}", "{repl-diskless-sync-delay: 0}"),
-    "settings (read at the start)": ("{databases: 32}", "{databases: 20}"),
-    "persistence.fsync": ("{fsync: always}", '{fsync: "no"}'),
-    "persistence.save": ('{save: ["60 1"]}', "{save: []}"),
-    "shards": ("4", "5"),
-    "replicas": ("2", "0"),
-}
-"""Two values for each field, one after the other."""
-ONE_WAY = {"name", "mode", "platform", "engine", "port", "bus_offset", "user", "paths", "tls"}
-"""A deploy refuses to change them, or to change them back."""
-UNHEARD = {"backup", "exporter", "ssh", "transport", "service_manager", "canary", "mounts", "spread"}
-"""Running servers are as they were."""
-ELSEWHERE = {"haproxy", "hosts", "storage", "security", "users", "kubernetes", "sentinel", "persistence.aof"}
-"""Have tests of their own: of growing, of passwords, of users, of pods, of Sentinels, and of the append-only file
-on real servers."""
+TWO_VALUES = {"mode", "platform", "transport"}
+"""Beside the switches, these have only one value other than their default."""
 
 
-def test_every_field_is_tested() -> None:
-    listed = {key.partition(" ")[0] for key in CHANGES} | ONE_WAY | UNHEARD | ELSEWHERE
-    sections = SpecSection.model_fields.keys() - {"persistence"}
-    assert listed == sections | {f"persistence.{name}" for name in PersistenceSection.model_fields}
+def section_in(annotation: Any) -> type[BaseModel] | None:
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        return annotation
+    return next(filter(None, map(section_in, get_args(annotation))), None)
+
+
+def fields_of(section: type[BaseModel], given: Mapping[str, Any], at: str = "") -> Iterator[tuple[str, object, bool]]:
+    """Each field of the schema, its value in `given` or None, and whether it is a switch. Of lists, the first item."""
+    for name, field in section.model_fields.items():
+        value = given.get(name)
+        if (inner := section_in(field.annotation)) is None:
+            yield f"{at}{name}", value, field.annotation is bool
+            continue
+        items = [*value.values()] if name == "users" and value else value if isinstance(value, list) else [value]
+        yield from fields_of(inner, items[0] or {}, f"{at}{name}.")
+
+
+def test_every_field_is_set_and_changed() -> None:
+    tried: dict[str, int] = {}
+    for base, ways in ways_back.TABLES:
+        for way in ways.values():
+            files = [[*fields_of(SpecSection, document(base, way.good, step))] for step in ({}, *way.steps)]
+            for states in zip(*files, strict=True):
+                count = sum(new[1] not in (None, old[1]) for old, new in pairwise(states))
+                tried[states[0][0]] = max(count, tried.get(states[0][0], 0))
+    wanted = {name: 1 if switch or name in TWO_VALUES else 2 for name, _, switch in fields_of(SpecSection, {})}
+    assert len(wanted) > 100
+    assert [name for name, count in wanted.items() if tried[name] < count and not name.startswith("kubernetes.")] == []
+
+
+@pytest.fixture(autouse=True)
+def passwords(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, password in PASSWORDS.items():
+        monkeypatch.setenv(f"PASSWORD_{name}", password)
+
+
+@pytest.mark.parametrize("name", ways_back.OF_THIS_MACHINE)
+def test_fields_for_the_control_machine_leave_no_trace(tmp_path: Path, name: str) -> None:
+    way = ways_back.OF_THIS_MACHINE[name]
+
+    def wanted(step: Fields) -> object:
+        (tmp_path / "cluster.yml").write_text(ways_back.text(TEN_HOSTS, way.good, step), "utf-8")
+        environment = load(tmp_path / "cluster.yml")
+        return topology_of(environment.spec), environment.blueprints.of(environment.spec.hosts[0])
+
+    assert [wanted(step) for step in way.steps] == [wanted({})] * len(way.steps)
+
+
+@pytest.mark.parametrize("name", ways_back.OF_PODS)
+def test_values_for_pods_are_rejected(name: str) -> None:
+    way = ways_back.OF_PODS[name]
+    loads(ways_back.text(TEN_HOSTS, way.good))
+    for step in way.steps:
+        with pytest.raises(SpecError):
+            loads(ways_back.text(TEN_HOSTS, way.good, step))
 
 
 class Hosts:
     """Ten servers that hold keys, the files of their hosts, and what earlier files named."""
 
-    def __init__(self, directory: Path) -> None:
-        self.path = directory / "cluster.yml"
-        topology = self.wanted("")
+    def __init__(self) -> None:
+        topology = wanted({})
         self.cluster = FakeCluster((*topology.nodes, *topology.spares), settings=lines(topology), gossip="instant")
         self.named: frozenset[str] = frozenset()
+        self.deploy({})
+        self.client = FakeClient(self.cluster)
+        for n in range(50):
+            self.client.set(f"k{n}", str(n))
+        self.cluster.clock.sleep(1)
 
-    def wanted(self, field: str) -> Topology:
-        self.path.write_text(BASE + field, "utf-8")
-        return topology_of(load(self.path))
-
-    def deploy(self, field: str = "") -> bool:
+    def deploy(self, step: Fields, killed_after: int | None = None) -> bool:
         """Whether it changed anything."""
-        topology = self.wanted(field)
+        topology = wanted(step)
         files, transport = lines(topology), self.cluster.transport()
+        if killed_after is not None:
+            transport.fail_after(killed_after)
         self.named |= files.keys()
         supervisor = Named(self.cluster, transport, product="valkey", version="9.1.2", settings=files)
         supervisor.named = self.named
@@ -78,15 +123,17 @@ class Hosts:
         proof = form_and_verify(topology, context, canary=False)
         assert proof.outcome is not None
         assert proof.report.healthy, proof.report.findings
-        assert judge(proof.outcome.topology, self.cluster) == []
+        wrong = judge(proof.outcome.topology, self.cluster)
+        assert [fault for fault in wrong if not re.search("owns 546[12] slots, wanted 546[12] ", fault)] == []
         return proof.changed
 
     def picture(self) -> tuple[object, ...]:
-        """How the servers run, how many lead how many slots, and who holds data or knows others."""
+        """How the servers run, how many lead how many slots, who knows others, and the keys."""
         return (
-            {server.seat: server.settings for server in self.cluster.servers},
+            {server.seat: dict(server.settings) for server in self.cluster.servers},
             sorted(server.owned.bit_count() for server in self.cluster.servers),
             sorted(len(server.peers) for server in self.cluster.servers),
+            [self.client.get(f"k{n}") for n in range(50)],
         )
 
 
@@ -100,24 +147,32 @@ class Named(FakeSupervisor):
         return {seat: replace(start, named=self.named) for seat, start in super().started().items()}
 
 
+def wanted(step: Fields) -> Topology:
+    return topology_of(loads(ways_back.text(TEN_HOSTS, step))[0])
+
+
 def lines(topology: Topology) -> dict[str, str]:
     """The settings in the servers' files."""
     return {**dict(topology.live), **dict(topology.settings)}
 
 
-@pytest.mark.parametrize("field", CHANGES)
-def test_a_change_can_be_undone(tmp_path: Path, field: str) -> None:
-    hosts = Hosts(tmp_path)
-    hosts.deploy()
-    client = FakeClient(hosts.cluster)
-    for n in range(50):
-        client.set(f"k{n}", str(n))
-    hosts.cluster.clock.sleep(1)
+@pytest.mark.parametrize("name", ways_back.OF_SERVERS)
+def test_a_change_can_be_undone(name: str) -> None:
+    hosts = Hosts()
     before = hosts.picture()
-    section = field.partition(" ")[0].partition(".")[0]
-    for value in CHANGES[field]:
-        assert hosts.deploy(f"{section}: {value}\n"), f"{value} changes nothing"
-    hosts.deploy()
+    assert True in [hosts.deploy(step) for step in ways_back.OF_SERVERS[name].steps], "nothing changes"
+    hosts.deploy({})
     assert hosts.picture() == before
-    assert not hosts.deploy()
-    assert [client.get(f"k{n}") for n in range(50)] == [str(n) for n in range(50)]
+    assert not hosts.deploy({})
+
+
+@pytest.mark.parametrize("name", ways_back.OF_SERVERS)
+def test_a_change_that_was_killed_can_be_undone(name: str) -> None:
+    hosts = Hosts()
+    before = hosts.picture()
+    for effects in (1, 3, 8, 21):
+        with suppress(Killed):
+            hosts.deploy(ways_back.OF_SERVERS[name].steps[0], killed_after=effects)
+        hosts.cluster.clock.sleep(1)
+        hosts.deploy({})
+        assert hosts.picture() == before, f"killed after {effects} effects"

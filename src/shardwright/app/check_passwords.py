@@ -23,8 +23,13 @@ from shardwright.spec.model import HostSpec, Security
 
 
 def servers_with_new_config(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
-    """Return the running servers of this host that would get a new configuration file."""
+    """Return the running servers of this host that would get a new configuration file.
+
+    Beside Sentinels, a new guard counts as one: it has the name of the primary.
+    """
     files = {c.action.path for c in changes(blueprint, state).of(Stage.FILES) if isinstance(c.action, File)}
+    if blueprint.guard in files and blueprint.instances != blueprint.servers:
+        files |= {instance.config for instance in blueprint.servers}
     return tuple(
         i
         for i in blueprint.servers

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from dataclasses import replace
 
 import pytest
 from tests.unit.cluster.captured import VERSIONS, observation, topology
@@ -27,7 +28,7 @@ def replies(*lines: str, auth: str = "", name: str = "", protected: str = "no") 
 
 
 def found(reply: list[Reply], address: str = "10.0.0.7") -> set[str]:
-    """The codes where every server answers alike."""
+    """The codes where every server answers alike, but for the note on users that `cluster.yml` does not name."""
     state = merge_views(observation(VERSION, "formed"))
     for node in state.nodes.values():
         object.__setattr__(node.view, "address", address)
@@ -35,7 +36,7 @@ def found(reply: list[Reply], address: str = "10.0.0.7") -> set[str]:
     assert accounts is not None
     assert HASH not in repr(accounts)
     told = dict.fromkeys(state.nodes, accounts)
-    return {f.code for f in users(topology(VERSION), state, told, Security(), unlike=())}
+    return {f.code for f in users(topology(VERSION), state, told, Security(), unlike=())} - {"user-kept"}
 
 
 @pytest.mark.parametrize(
@@ -59,13 +60,17 @@ def test_what_servers_tell_of_their_users(reply: list[Reply], address: str, code
     assert found(reply, address) == codes
 
 
-def test_a_user_that_cluster_yml_does_not_name_is_said_where_it_names_users() -> None:
+def test_a_user_that_cluster_yml_does_not_name_is_said() -> None:
     state = merge_views(observation(VERSION, "formed"))
     accounts = read_accounts(replies(CLOSED, f"user a on #{HASH} ~* +get", f"user b on #{HASH} ~* +get", auth="secret"))
     assert accounts is not None
     security = Security(Secret("secret"), users=(UserSpec("a", Role.READONLY, Secret("secret")),))
     found = users(topology(VERSION), state, dict.fromkeys(state.nodes, accounts), security, unlike=())
     assert [(f.code, f.severity.value, f.subject) for f in found] == [("user-kept", "info", "b")]
+    found = users(
+        topology(VERSION), state, dict.fromkeys(state.nodes, accounts), replace(security, users=()), unlike=()
+    )
+    assert [f.subject for f in found] == ["a", "b"], "also after the last user was taken out"
 
 
 def test_rules_of_a_user_may_be_worded_otherwise_on_each_node() -> None:
@@ -77,14 +82,14 @@ def test_rules_of_a_user_may_be_worded_otherwise_on_each_node() -> None:
         read = read_accounts(replies(CLOSED, f"user a on #{HASH} {rules}", auth="secret"))
         assert read is not None
         told[seat] = read
-    assert list(users(topology(VERSION), state, told, Security(), unlike=())) == []
+    assert [f.code for f in users(topology(VERSION), state, told, Security(), unlike=())] == ["user-kept"]
     told[seat] = read_accounts(replies(CLOSED, f"user a on #{HASH} ~a ~b +set", auth="secret"))  # type: ignore[assignment]
     found = users(topology(VERSION), state, told, Security(), unlike=())
-    assert [(f.code, f.subject) for f in found] == [("users-differ", seat.name)]
+    assert [(f.code, f.subject) for f in found] == [("users-differ", seat.name), ("user-kept", "a")]
 
 
 def test_a_removed_user_may_be_gone_from_the_servers_that_restarted() -> None:
     state = merge_views(observation(VERSION, "formed"))
     kept, gone = (read_accounts(replies(CLOSED, *more, auth="secret")) for more in (["user a off ~* +get"], []))
     told = {seat: kept if n else gone for n, seat in enumerate(state.nodes)}
-    assert list(users(topology(VERSION), state, told, Security(), unlike=())) == []  # type: ignore[arg-type]
+    assert [f.code for f in users(topology(VERSION), state, told, Security(), unlike=())] == ["user-kept"]  # type: ignore[arg-type]

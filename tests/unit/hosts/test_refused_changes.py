@@ -33,6 +33,29 @@ def with_server(blueprint: Blueprint, product: str, server: str, bundle: bool = 
     return replace(blueprint, engine=replace(blueprint.engine, product=product, server=server, source=source))
 
 
+@pytest.mark.parametrize(
+    ("field", "was"), [("mode", "sentinel"), ("service_manager", "direct"), ("paths.config", "/a"), ("paths.run", "/b")]
+)
+def test_a_server_that_was_started_with_another_layout(
+    environment: Environment, blueprint: Blueprint, running: HostState, field: str, was: str
+) -> None:
+    def started(**values: str) -> HostState:
+        return replace(running, layout=tuple(("h1:6379", *pair) for pair in (dict(blueprint.layout) | values).items()))
+
+    assert refused(environment, blueprint, started()) == ()
+    other = started(**{field: was})
+    assert f"run with {field}: {was}," in only(refused(environment, blueprint, other), "layout-changed")
+    assert refused(environment, blueprint, replace(other, units=(), processes=(), listeners=())) == ()
+
+
+def test_a_renamed_host_is_refused_while_its_servers_run(
+    environment: Environment, blueprint: Blueprint, running: HostState
+) -> None:
+    data = replace(running.data_of("h1:6379"), mark="shardwright captured old-name 6379")
+    found = refused(environment, blueprint, replace(running, data=(("h1:6379", data),)))
+    assert "old-name" in only(found, "data-dir-of-another")
+
+
 REDIS_7_0 = "Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1"
 REDIS_7_4 = "Redis server v=7.4.1 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1"
 VALKEY_8 = "Valkey server v=8.1.1 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 from tests.unit.hosts.test_change_script import sh
@@ -10,7 +11,7 @@ from tests.unit.hosts.test_change_script import sh
 from shardwright.platforms.hosts.blueprint import Blueprint
 from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.removal import Removal, removals
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.state import HostState, PathState
 
 __all__ = ["sh"]
 
@@ -21,6 +22,15 @@ def test_everything_of_a_host_goes_but_its_data(blueprint: Blueprint, running: H
     for path in ("/etc/shardwright/captured/6379.conf", "/etc/systemd/system/shardwright-captured@.service"):
         assert path in taken[Removal.FILES]
     assert blueprint.instances[0].data not in "".join(taken.values())
+
+
+def test_a_key_goes_even_if_cluster_yml_no_longer_has_tls(blueprint: Blueprint, running: HostState) -> None:
+    key = "/etc/shardwright/captured/server.pem"
+    left = replace(running, paths=(*running.paths, (key, PathState("file"))))
+    found = [
+        any(key in change.text for change in removals(blueprint, state, with_data=False)) for state in (running, left)
+    ]
+    assert found == [False, True]
 
 
 def test_only_data_with_the_mark_of_its_server_is_deleted(sh: Path, tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ from shardwright.model.run import Command
 from shardwright.model.wording import printable
 from shardwright.platforms.hosts import batch_limits, preflight
 from shardwright.platforms.hosts.changes import Change, Stage
-from shardwright.platforms.hosts.removal import Removal, leftovers, removals, running_servers
+from shardwright.platforms.hosts.removal import Removal, leftovers, removals, running_servers, unused_certificates
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.unnamed_servers import removal_refusals
 
@@ -134,9 +134,14 @@ def report_leftovers() -> Commands:
 
 @operation()
 def write_final_files() -> Commands:
-    """Writes the final configuration of servers whose persistence was switched while they ran."""
+    """Writes the final configuration of servers whose persistence was switched while they ran.
+
+    Also removes certificates that are no longer used. A run that leaves hosts out does not switch TLS off, and keeps them.
+    """
     host, state = current_host()
     run, result = _of(state, host)
+    if result.seen is not None and not run.session.platform.left_out and (unused := unused_certificates(*result.seen)):
+        yield FunctionCommand(carry_out, (unused,), {})
     if not result.deferred:
         return
     if state.is_executing:

@@ -36,8 +36,7 @@ def user_findings(
     yield from _differing(told)
     named = {DEFAULT, *(user.name for user in security.users)}
     yield from _administrators(told, named)
-    if security.users:
-        yield from _further(told, named)
+    yield from _further(told, named)
 
 
 def _refusing(shards: Iterable[Sequence[Seat]], told: Told) -> dict[Seat, tuple[Seat, ...]]:

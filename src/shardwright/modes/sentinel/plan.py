@@ -47,7 +47,7 @@ def plan(topology: Topology, state: State) -> Plan:
     if waiting := busy(state):
         hint = f"wait until the failover is over, then run again; if it persists: shardwright status {ENVIRONMENT}"
         raise PlanError("sentinels-unsettled", waiting, hint=hint)
-    _refuse_other_names(topology, state)
+    refuse_other_names(topology, state)
     primary, fingerprint = choose_primary(topology, state), digest(basis(topology, state))
     leader = state.servers[primary]
     wrong = [s for s, w in state.watches.items() if w.primary != leader.at or leader.primary or outvoted(w, state)]
@@ -88,7 +88,7 @@ def refuse_silent(topology: Topology, state: State) -> None:
         raise ServersSilent(text, len(missing), len(everyone), hint=hint)
 
 
-def _refuse_other_names(topology: Topology, state: State) -> None:
+def refuse_other_names(topology: Topology, state: State) -> None:
     """Reject Sentinels that watch a primary under another name. With two names, they would fail it over twice."""
     for seat, view in state.sentinels.items():
         if others := sorted(view.names - {topology.primary_name}):

@@ -173,6 +173,7 @@ class Blueprint:
         control: script of the direct manager (``control start|stop|status|restart PORT...|all``); empty with systemd
             and OpenRC.
         ca: file of the CAs that the servers trust; empty without TLS.
+        layout: fields of `cluster.yml` that can't change while a server runs, with their values.
     """
 
     cluster: str
@@ -190,11 +191,17 @@ class Blueprint:
     guard: str = ""
     control: str = ""
     ca: str = ""
+    layout: tuple[tuple[str, str], ...] = ()
 
     @property
     def encrypted(self) -> bool:
         """Whether the servers use TLS."""
         return bool(self.ca)
+
+    @property
+    def certificate(self) -> str:
+        """The file of the host's certificate and key, with or without TLS: an earlier deploy may have left it."""
+        return f"{self.instances[0].config.rpartition('/')[0]}/server.pem"
 
     @property
     def servers(self) -> tuple[Instance, ...]:

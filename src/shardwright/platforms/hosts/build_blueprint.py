@@ -79,6 +79,16 @@ class Site:
         """Whether the servers tell systemd that they are ready."""
         return self.manager is ServiceManager.SYSTEMD and self.engine.notify
 
+    @property
+    def layout(self) -> tuple[tuple[str, str], ...]:
+        """See `Blueprint.layout`."""
+        return (
+            ("mode", self.spec.mode.value),
+            ("service_manager", self.manager.value),
+            ("paths.config", str(self.spec.paths.config)),
+            ("paths.run", str(self.spec.paths.run)),
+        )
+
 
 def blueprint(
     spec: ClusterSpec,
@@ -131,6 +141,7 @@ def blueprint(
         guard=site.paths.guard,
         control=site.paths.control if site.manager is ServiceManager.DIRECT else "",
         ca=site.paths.ca if certificates is not None else "",
+        layout=site.layout,
     )
 
 

@@ -101,8 +101,11 @@ def busy_mounts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Sh
 
 
 def marked_for_others(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
-    """An error for each directory that the guard has marked for another server."""
-    for instance in _stopped(blueprint, state):
+    """An error for each directory that the guard has marked for another server.
+
+    A server that runs is no exception: after its host was renamed, the guard would refuse its next start.
+    """
+    for instance in blueprint.servers:
         found, wanted = state.data_of(instance.name).mark, mark_of(blueprint, instance)
         if found and found != wanted:
             yield PlanError(

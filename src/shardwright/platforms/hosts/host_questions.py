@@ -41,7 +41,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     ports = {port for i in every for port in i.ports} | {REDIS_DEFAULT_PORT}
     data = [disk_place(first, i) for i in every]
     places = [d.path for b in blueprints for d in b.directories] + [f.path for b in blueprints for f in b.files]
-    places += [*first.programs, *([OPENSSL] if first.encrypted else [])]
+    places += [*first.programs, first.certificate, *([OPENSSL] if first.encrypted else [])]
     return {
         "SW_CLUSTER": first.cluster,
         "SW_PACKAGES": _lines(packages),

@@ -87,6 +87,7 @@ class _Reader:
             listeners=tuple(sorted({held for held, _ in sockets}, key=lambda held: (held[0], held[1] or 0))),
             addresses=tuple(sorted({(held, a) for held, a in sockets if a}, key=str)),
             started=tuple((r[0], r[1]) for r in self.all("started")),
+            layout=tuple((r[0], r[1], r[2]) for r in self.all("layout")),
             named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),
             kernel=tuple(
                 (r[0], KernelState(" ".join(r[2].split()), r[1] == "writable"))

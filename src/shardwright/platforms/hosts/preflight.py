@@ -46,7 +46,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
     if state.drill:
         return (_drilled(who, state),)
     if state.restoring and not is_restoring(spec.security):
-        return (_half_restored(who, state),)
+        return (_half_restored(who, spec.name, state),)
     found = [
         *_system(who, blueprint, state),
         *_openssl(who, blueprint, state),
@@ -115,12 +115,12 @@ def _drilled(who: str, state: HostState) -> ShardwrightError:
     )
 
 
-def _half_restored(who: str, state: HostState) -> ShardwrightError:
+def _half_restored(who: str, cluster: str, state: HostState) -> ShardwrightError:
     return PlanError(
         "restore-unfinished",
         f"{who}: {', '.join(state.restoring)} keeps clients out, because a restore has not ended",
         hint=f"end it: shardwright deploy {ENVIRONMENT} --data from_backup=DIRECTORY  or give up its data: "
-        f"shardwright remove {ENVIRONMENT} --data confirm_data=NAME",
+        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}",
     )
 
 

@@ -35,6 +35,7 @@ STOP_FIRST = (
 def refused_changes(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
     """An error for each change that a deploy can't make to what already exists on the host."""
     yield from _moved_ports(who, blueprint, state)
+    yield from _layout(who, blueprint, state)
     yield from engine_paths(who, blueprint, state)
     yield from _encryption(who, blueprint, state)
     for instance in blueprint.instances:
@@ -65,6 +66,23 @@ def _moved_ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
 
 def _listed(ports: list[int]) -> str:
     return f"port{'s' if len(ports) > 1 else ''} {', '.join(map(str, ports))}"
+
+
+def _layout(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """Refuse another mode, service manager, or place for configurations or pidfiles while servers run.
+
+    The new service could neither see nor stop them, and the old files would stay behind with their passwords.
+    """
+    wanted = dict(blueprint.layout)
+    running = {i.name for i in blueprint.servers if server_process(i, state, blueprint.manager) is not None}
+    other = {(key, was) for name, key, was in state.layout if name in running and was != wanted.get(key, was)}
+    for key, was in sorted(other):
+        way = "deploy a second cluster, and move the data" if key == "mode" else f"with the old value, {STOP_FIRST}"
+        yield PlanError(
+            "layout-changed",
+            f"{who}: its servers run with {key}: {was}, and cluster.yml now wants {wanted[key]}",
+            hint=f"put {key} in cluster.yml back. To change it: {way}",
+        )
 
 
 def _running(who: str, blueprint: Blueprint, instance: Instance, state: HostState) -> Iterator[ShardwrightError]:

@@ -41,6 +41,17 @@ def removals(blueprint: Blueprint, state: HostState, *, with_data: bool) -> tupl
     return (*found, *_directories(blueprint, state, with_data))
 
 
+def unused_certificates(blueprint: Blueprint, state: HostState) -> tuple[Change, ...]:
+    """The change that removes the key and the certificates of a host, if `cluster.yml` no longer has TLS.
+
+    Servers read these files at each step away from TLS. So a deploy removes them only after it has switched all servers.
+    """
+    if blueprint.encrypted or state.path(blueprint.certificate).kind == "absent":
+        return ()
+    text = f"remove {blueprint.certificate} and the CAs beside it"
+    return (Change(Removal.FILES, text, Remove(("drop_certificates", blueprint.certificate))),)
+
+
 def running_servers(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     """A hazard if servers are running, which a removal would stop for good."""
     if running := [i.name for i in blueprint.servers if is_running(i, state, blueprint.manager)]:
@@ -107,6 +118,7 @@ def _files(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         yield Change(Removal.FILES, text, Remove(("drop_units", *there, *marks, *running)))
     if there and blueprint.ca:
         yield Change(Removal.FILES, "remove the CAs that servers trusted before", Remove(("drop_cas", blueprint.ca)))
+    yield from unused_certificates(blueprint, state)
     source = blueprint.engine.source
     if isinstance(source, BundleSource) and state.bundle_current is not None:
         prefix = source.target.rsplit("/", 1)[0]

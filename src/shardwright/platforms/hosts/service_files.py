@@ -57,6 +57,7 @@ def runtime_directory(site: Site) -> str:
 def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     """The guard, and the script of the direct manager if the host uses that."""
     values = _common(site) | {
+        "layout": site.layout,
         "ports": " ".join(str(one.port) for one in running),
         "others": [_launched(site, one) for one in running if one.process.name != SERVER and not one.process.sidecar],
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),

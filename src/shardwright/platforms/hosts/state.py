@@ -170,6 +170,7 @@ class HostState:
         sidecars: port and service of each sidecar that a deploy has set up on the host.
         unmarked: instances that have a pidfile but no mark that they run; a crash of these would go unnoticed.
         started: by instance, the sha256 of the configuration that the running server started with.
+        layout: instance, field and value for each field of `Blueprint.layout` that its server was last started with.
         named: by instance, the directives that its earlier configurations contained.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
             see the process.
@@ -225,6 +226,7 @@ class HostState:
     listeners: tuple[tuple[int, int | None], ...] = ()
     addresses: tuple[tuple[tuple[int, int | None], str], ...] = ()
     started: tuple[tuple[str, str], ...] = ()
+    layout: tuple[tuple[str, str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()
     kernel: tuple[tuple[str, KernelState], ...] = ()
     boot: tuple[tuple[str, str, str], ...] = ()

@@ -25,7 +25,7 @@ from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.sentinel.control.single_writer import try_writes
 from shardwright.modes.sentinel.fingerprint import basis
-from shardwright.modes.sentinel.plan import plan, refuse_silent
+from shardwright.modes.sentinel.plan import plan, refuse_other_names, refuse_silent
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
@@ -89,17 +89,18 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
 
 
 def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
-    """Reject settings that would harm data or clients, unless the user allowed that.
+    """Reject settings that would harm data or clients, unless the user allowed that, and another name of the primary.
 
     Call this before writing the files.
 
     Raises:
         ObservationError: ``password-refused``.
-        PlanError: ``hazard-not-allowed``.
+        PlanError: ``hazard-not-allowed``, ``primary-renamed``.
     """
     logins = sentinel_passwords.forecast(topology, context)
     context = logins.context
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
+    refuse_other_names(topology, state)
     hazards = setting_hazards(topology, state.staying, lambda _: topology.name)
     require_consent(Plan((), (*logins.hazards, *hazards), ""), context.allowed)
 

@@ -7,7 +7,7 @@ set -u
 work=$1
 umask 022
 
-line() { printf '%s\t%s\t%s\n' "$1" "$2" "$(printf %s "$3" | tr '\n\t' '  ')"; }
+line() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:+$(printf %s "$3" | tr '\n\t' '  ')}"; }
 
 step() { # <number> <function> <argument>...: the first failure ends the batch
   number=$1
@@ -27,15 +27,14 @@ try() { # <number> <function> <argument>...: a failure is a warning
 }
 
 own() { # <path> <owner> <group>
-  [ -z "$2" ] || chown "$2" "$1" || return 1
-  [ -z "$3" ] || chgrp "$3" "$1"
+  [ -z "$2$3" ] || chown "$2${3:+:$3}" "$1"
 }
 
 put() { # <path> <owner> <group> <mode>, base64 on stdin: whole or not at all
-  folder=$(dirname "$1")
+  folder=${1%/*}
   [ -d "$folder" ] || mkdir -p "$folder" || return 1
   [ ! -d "$1" ] || refuse path-in-the-way "$1 is a directory, wanted a file" "move it away"
-  find "$folder" -maxdepth 1 -name '.shardwright.*' -exec rm -f {} + 2>/dev/null
+  for fresh in "$folder"/.shardwright.*; do [ ! -e "$fresh" ] || rm -f "$fresh" 2>/dev/null; done
   fresh=$(mktemp "$folder/.shardwright.XXXXXX") || return 1
   if base64 -d >"$fresh" && own "$fresh" "$2" "$3" && chmod "$4" "$fresh" && sync "$fresh" && mv -f "$fresh" "$1"; then
     sync "$folder"

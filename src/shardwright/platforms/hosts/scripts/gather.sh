@@ -4,6 +4,7 @@
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
 # One process runs all parts. If it is late, for example because of a hung mount, each missing part runs again in its own process
 # with its own limit. A part that fails then is reported as `silent <part> <exit code>`; the script itself never fails.
+# Every deploy runs it on every host, and most of its time goes into starting processes. So it starts few.
 
 tab='	'
 newline='
@@ -17,9 +18,15 @@ say() {
 }
 
 each() { # <list> <function>: the function is called with every line of the list
-  printf '%s\n' "$1" | while IFS= read -r item; do
-    [ -z "$item" ] || "$2" "$item"
+  IFS=$newline
+  set -f
+  for item in $1; do
+    unset IFS
+    set +f
+    "$2" "$item"
   done
+  unset IFS
+  set +f
 }
 
 read_first() { # FILE; what an earlier file held is forgotten first: where there is no file, nothing is read
@@ -28,7 +35,12 @@ read_first() { # FILE; what an earlier file held is forgotten first: where there
 }
 
 part_base() {
-  say uid "$(id -u)" "$(id -un 2>/dev/null)"
+  me=$(id) # uid=0(root) gid=...; a user may have no name
+  me=${me#uid=} name=
+  me=${me%% gid=*}
+  case $me in *\)) name=${me#*\(} ;; esac
+  uid=${me%%\(*}
+  say uid "$uid" "${name%\)}"
   if [ -r /etc/os-release ]; then
     # shellcheck disable=SC1091
     (. /etc/os-release && say os "${ID-}" "${ID_LIKE-}" "${PRETTY_NAME-}")
@@ -39,19 +51,27 @@ part_base() {
   elif [ -x /sbin/openrc-run ] && [ -e /run/openrc/softlevel ]; then say init openrc
   else say init none; fi
   date "+epoch$tab%s$tab%N"
-  awk '/^MemTotal:/ { print "memory\t" $2 } /^MemAvailable:/ { print "available\t" $2 }
-    /^oom_kill / { print "oom-kills\t" $2 }' /proc/meminfo /proc/vmstat
+  awk 'BEGIN {
+    while ((getline < "/proc/meminfo") > 0) {
+      if ($1 == "MemTotal:") print "memory\t" $2
+      if ($1 == "MemAvailable:") print "available\t" $2
+    }
+    while ((getline < "/proc/vmstat") > 0) if ($1 == "oom_kill") print "oom-kills\t" $2
+    getline reserved < "/proc/sys/net/ipv4/ip_local_reserved_ports"
+    if ((getline < "/proc/sys/net/ipv4/ip_local_port_range") > 0) print "outgoing\t" $1 "\t" $2 "\t" reserved
+    while ((getline < "/proc/net/fib_trie") > 0) {
+      if ($1 == "|--") a = $2
+      if (/host LOCAL/ && !said[a]++) print "address\t" a
+    }
+    while ((getline < "/proc/net/if_inet6") > 0) print "address\t" $1
+  }'
   # shellcheck disable=SC3045  # dash and busybox know -H and -n
   say files "$(ulimit -H -n 2>/dev/null)"
-  # shellcheck disable=SC2046  # two numbers, and ranges if there are any
-  say outgoing $(cat /proc/sys/net/ipv4/ip_local_port_range /proc/sys/net/ipv4/ip_local_reserved_ports 2>/dev/null)
-  awk '/\|--/ { a = $2 } /host LOCAL/ && !said[a]++ { print "address\t" a }' /proc/net/fib_trie 2>/dev/null
-  awk '{ print "address\t" $1 }' /proc/net/if_inet6 2>/dev/null
   if [ -f /usr/sbin/policy-rc.d ] && grep -q 'shardwright: temporary' /usr/sbin/policy-rc.d; then say policy-leftover; fi
   # drill.sh leaves this directory while a host is cut off. A process drill needs none: the service manager restarts the server.
   base=/run
-  if [ "$(id -u)" != 0 ]; then base=${XDG_RUNTIME_DIR:-/tmp}; fi
-  drill=$base/shardwright-drill-$(id -u)-$SW_CLUSTER
+  if [ "$uid" != 0 ]; then base=${XDG_RUNTIME_DIR:-/tmp}; fi
+  drill=$base/shardwright-drill-$uid-$SW_CLUSTER
   if [ -f "$drill/script" ] && ! grep -q '^SW_KIND=process$' "$drill/script"; then say drill "$drill"; fi
 }
 
@@ -154,16 +174,19 @@ one_instance() { # name|config|data|started|pidfile
     return
   fi
   say data "$name" "$(cd "$data" 2>/dev/null && pwd -P)"
-  stat -c "size$tab$name$tab%n$tab%s" -- "$data/dump.rdb" "$data/nodes.conf" "$data/appendonly.aof"
+  [ ! -d "$data" ] || stat -c "size$tab$name$tab%n$tab%s" -- "$data/dump.rdb" "$data/nodes.conf" "$data/appendonly.aof"
   if read_first "$data/.shardwright-node"; then say mark "$name" "$first"
   elif [ -s "$data/dump.rdb" ]; then say written "$name" "$(head -c 99 "$data/dump.rdb" | tr -c '[:print:]' ' ')"; fi
   for manifest in "$data"/appendonlydir/*.manifest; do
     [ ! -s "$manifest" ] || say manifest "$name"
   done
   [ ! -f "${config%.conf}.named" ] || say named "$name" "$(tr '\n' ' ' <"${config%.conf}.named")"
-  awk -v n="$name" '$1 == "appendonly" { v = $2 } $1 == "port" { plain = $2 } $1 == "tls-port" { tls = $2 }
+  [ ! -f "$config" ] || awk -v n="$name" '$1 == "appendonly" { v = $2 } $1 == "port" { plain = $2 } $1 == "tls-port" { tls = $2 }
     $1 == "requirepass" && $2 ~ /^restoring-[0-9a-f]+$/ && length($2) == 74 { print "restoring\t" n }
     END { if (v != "") print "appendonly\t" n "\t" v; if (plain != "") print "clients\t" n "\t" plain "\t" tls + 0 }' "$config"
+  [ ! -r "$data/.shardwright-running" ] || while read -r key value; do
+    [ -z "$value" ] || say layout "$name" "$key" "$value"
+  done <"$data/.shardwright-running"
   if read_first "$pidfile"; then
     say pidfile "$name" "$first"
     [ -e "$data/.shardwright-running" ] || say unmarked "$name"
@@ -174,13 +197,7 @@ one_instance() { # name|config|data|started|pidfile
 
 part_instance() { one_instance "$instance"; }
 
-one_directory() { # of an instance's configuration
-  config=${1#*|}
-  config=${config%%|*}
-  printf '%s/\n' "${config%/*}"
-}
-
-one_adopted() { # what the guard noted beside the configurations, of ports that are not asked for, too
+beside() { # <a configuration>: what the guard noted beside the configurations, of ports that are not asked for, too
   for note in "${1%/*}"/*.expected; do
     [ -f "$note" ] || continue
     note=${note##*/}
@@ -200,7 +217,8 @@ part_trust() { # whom the servers trust and what they show, without the key; lin
 
 part_instances() {
   each "$SW_INSTANCES" one_instance
-  each "$(each "$SW_INSTANCES" one_directory | sort -u)" one_adopted
+  config=${SW_INSTANCES#*|}
+  beside "${config%%|*}"
 }
 
 part_nodes() { # by our own script there, which knows whole lists of nodes from damaged ones; an old one says nothing
@@ -262,7 +280,8 @@ part_listeners() { # and connections that have a port on which nobody listens: a
     END { for (port in connected) if (!(port in heard)) print connected[port] }' "$@" 2>/dev/null)
   [ -n "$listening" ] || return 0
   printf '%s\n' "$listening"
-  inodes=$(each "$listening" one_inode)
+  inodes=
+  each "$listening" one_inode
   # Look at our own servers first: going through all processes takes long.
   set --
   for pid in $(each "$SW_INSTANCES" one_pidfile); do set -- "$@" "/proc/$pid/fd"; done
@@ -276,10 +295,10 @@ part_listeners() { # and connections that have a port on which nobody listens: a
   printf '%s\n' "$found"
 }
 
-one_inode() { # of a line of a listener: its third field
+one_inode() { # of a line of a listener: adds its third field to $inodes
   rest=${1#*"$tab"}
   rest=${rest#*"$tab"}
-  printf '%s\n' "${rest%%"$tab"*}"
+  inodes="$inodes ${rest%%"$tab"*}"
 }
 
 one_holder() { # a process that has one of the ports
@@ -288,6 +307,8 @@ one_holder() { # a process that has one of the ports
 
 one_process() {
   pid=$1
+  case $listed in *" $pid "*) return 0 ;; esac
+  listed="$listed $pid "
   read_first "/proc/$pid/comm" || return 0
   program=$(readlink "/proc/$pid/exe")
   version=
@@ -324,8 +345,8 @@ inside() { # processes that work in a data directory, whoever started them; but 
 
 part_processes() {
   pids=$(each "$SW_INSTANCES" one_pidfile; printf '%s\n' "$SW_SEEN_PIDS"; inside)
-  asked=
-  each "$(printf '%s\n' "$pids" | sort -u)" one_process
+  asked=${installed:+$SW_SERVER} told=${installed-} listed=
+  each "$pids" one_process
 }
 one_pidfile() {
   first=
@@ -338,7 +359,8 @@ one_kernel() {
   if [ ! -e "$1" ]; then say kernel "$1" absent ""; return; fi
   access=read-only
   [ -w "$1" ] && access=writable
-  value=$(head -n 1 "$1" 2>/dev/null) # not `read`, which asks for a byte at a time: below /proc/sys there is a first one only
+  value=
+  case $values in *"$newline$1:"*) value=${values#*"$newline$1:"} value=${value%%"$newline"*} ;; esac
   case $value in *\[*\]*) value=${value#*\[} value=${value%%\]*} ;; esac
   say kernel "$1" $access "$value"
 }
@@ -360,12 +382,16 @@ at_boot() { # <file of sysctl.d>...: which of them sets a kernel setting last at
 }
 
 part_kernel() {
+  [ -n "$SW_KERNEL" ] || return 0
+  # Not `read`, which asks for a byte at a time: below /proc/sys there is a first one only.
+  # shellcheck disable=SC2086
+  values=$newline$(grep -s '' /dev/null $SW_KERNEL)
   each "$SW_KERNEL" one_kernel
   set --
   for place in /etc /run /usr/local/lib /usr/lib /lib; do
     for file in "$place"/sysctl.d/*.conf; do [ ! -e "$file" ] || set -- "$@" "$file"; done
   done
-  [ -z "$SW_KERNEL" ] || [ $# -eq 0 ] || at_boot "$@"
+  [ $# -eq 0 ] || at_boot "$@"
 }
 
 one_mount() {
@@ -386,17 +412,15 @@ part_mounts() {
   [ -z "$SW_MOUNTS" ] || each "$SW_INSTANCES" one_handle
 }
 
-one_place() { # the nearest directory that exists, for the path may not be there yet
+one_disk() { # of the nearest directory that exists, for the path may not be there yet
   place=$1
   while [ -n "$place" ] && [ ! -d "$place" ]; do place=${place%/*}; done
-  printf '%s\t%s\n' "$1" "${place:-/}"
+  printf 'path\t%s\n' "$1"
+  df -Pk "${place:-/}"
 }
 
 part_disks() {
-  each "$SW_DISKS" one_place | while IFS=$tab read -r path place; do
-    printf 'path\t%s\n' "$path"
-    df -Pk "$place"
-  done | awk '
+  each "$SW_DISKS" one_disk | awk '
     /^path\t/ { path = substr($0, 6); row = 0; next }
     ++row == 2 {
       for (f = 1; f <= NF; f++) if ($f ~ /^[0-9]+%$/) { point = $(f + 1); total = $(f - 3); free = $(f - 1) }
@@ -407,10 +431,6 @@ part_disks() {
     }'
 }
 
-if timeout -k 1 1 true 2>/dev/null; then limit() { timeout -k 1 "$@"; }
-elif timeout 1 true 2>/dev/null; then limit() { timeout "$@"; }
-else limit() { shift; "$@"; }; fi
-
 attempt() { # <seconds> <part>
   limit "$1" sh -c "$SELF" gather "$2" </dev/null 2>/dev/null || say silent "$2" $?
 }
@@ -418,13 +438,19 @@ attempt() { # <seconds> <part>
 together() { # <part>...: all of them in this process, each named once it is done
   for part in "$@"; do
     found=$("part_$part" || true) || continue
-    [ "$part" != listeners ] || SW_SEEN_PIDS=$(each "$found" one_holder)
+    case $part$newline$found in
+      listeners*) SW_SEEN_PIDS=$(each "$found" one_holder) ;;
+      engine*"${newline}engine$tab"*) installed=${found#*"engine$tab"} installed=${installed%%"$tab"*} ;;
+    esac
     printf '%s\n' "$found"
     say did "$part"
   done
 }
 
 main() { # <part>...
+  if timeout -k 1 1 true 2>/dev/null; then limit() { timeout -k 1 "$@"; }
+  elif timeout 1 true 2>/dev/null; then limit() { timeout "$@"; }
+  else limit() { shift; "$@"; }; fi
   seen=$(limit 5 sh -c "$SELF" gather together "$@" </dev/null 2>/dev/null)
   printf '%s\n' "$seen"
   SW_SEEN_PIDS=$(each "$seen" one_holder)

@@ -31,6 +31,8 @@ drop_sidecar() { # <its files, without the extension> <its run directory> [its l
 
 drop_cas() { rm -f -- "${1%/*}"/ca-????????.crt; } # <a file beside them>
 
+drop_certificates() { drop_cas "$1" && rm -f -- "${1%/*}/ca.crt" "$1"; } # <the host's>: last, as it tells that others are left
+
 drop_units() {
   rm -f -- "$@"
   # The deploy made this directory if needrestart is not installed. Remove it only if it is empty.
