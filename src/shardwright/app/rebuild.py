@@ -106,12 +106,13 @@ def require_opening(session: Session, found: str) -> None:
         seats = (*session.mode.servers.nodes, *session.mode.client_seats)
         if _accepts(context.transport, seats, context.security.login):
             return
+    name = session.environment.spec.name
     hint = (
         f"to keep it as it is: shardwright deploy {ENVIRONMENT}  To delete it first: shardwright remove {ENVIRONMENT} "
-        f"--data confirm_data=NAME  To write into it while clients can log in: shardwright restore {ENVIRONMENT} "
+        f"--data confirm_data={name}  To write into it while clients can log in: shardwright restore {ENVIRONMENT} "
         "--from DIRECTORY --allow serves-partial-data"
     )
-    raise PlanError("restore-not-empty", f"{session.environment.spec.name} exists already: {found}", hint=hint)
+    raise PlanError("restore-not-empty", f"{name} exists already: {found}", hint=hint)
 
 
 def _accepts(transport: Transport, seats: Iterable[Seat], login: Login | None) -> bool:

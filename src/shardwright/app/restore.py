@@ -81,7 +81,8 @@ def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, c
         begun = unfinished_restore(shards, transport)
         if begun not in ("", backup.name):
             text = f"the cluster holds a part of the backup {begun}, and {backup.name} would be mixed with it"
-            hint = f"restore {begun}; or give up its data: shardwright remove {ENVIRONMENT} --data confirm_data=NAME"
+            remove = f"shardwright remove {ENVIRONMENT} --data confirm_data={session.environment.spec.name}"
+            hint = f"restore {begun}; or give up its data: {remove}"
             raise PlanError("restore-unfinished", text, hint=hint)
         if not (begun or closed):
             _require_empty(shards, transport)

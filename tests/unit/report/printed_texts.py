@@ -26,13 +26,8 @@ class Text:
 
 def texts() -> list[Text]:
     """Every string of the source but docstrings, the catalogue of codes, the scripts for hosts, golden reports."""
-    trees = {file: ast.parse(file.read_text(encoding="utf-8")) for file in sorted(PACKAGE.rglob("*.py"))}
-    constants = {name: value for tree in trees.values() for name, value in _constants(tree)}
-    found = [text for file, tree in trees.items() for text in _strings(file, tree, constants | dict(_constants(tree)))]
-    for file in sorted((PACKAGE / "report" / "codes").glob("*.toml")):
-        for group in tomllib.loads(file.read_text(encoding="utf-8"))["group"]:
-            found.append(Text(file.name, group["where"], general=True))
-            found += [Text(code, entry["remedy"], general=True) for code, entry in group["codes"].items()]
+    found = [text for file, tree, constants in _modules() for text in _strings(file, tree, constants)]
+    found += _catalogue()
     for file in PACKAGE.rglob("*.sh"):
         hints = re.findall(r'refuse [a-z-]+ (?:"[^"]*"|[\s\\])+"([^"]*)"', file.read_text(encoding="utf-8"))
         found += [Text(file.name, hint, general=True) for hint in hints]
@@ -40,6 +35,39 @@ def texts() -> list[Text]:
         hints = re.findall("hint: (.*)", file.read_text(encoding="utf-8"))
         found += [Text(file.name, hint, general=True) for hint in hints]
     return found
+
+
+def hints() -> list[Text]:
+    """The remedies of the catalogue, and the texts that the source gives out with a code. Their place is that code."""
+    known = [text for text in _catalogue() if not text.place.endswith(".toml")]
+    codes = {text.place for text in known}
+    return [*known, *(text for _, tree, constants in _modules() for text in _beside(codes, tree, constants))]
+
+
+def _modules() -> Iterator[tuple[Path, ast.Module, dict[str, ast.expr]]]:
+    """Each module of the package, with the constants that it may name."""
+    trees = {file: ast.parse(file.read_text(encoding="utf-8")) for file in sorted(PACKAGE.rglob("*.py"))}
+    constants = {name: value for tree in trees.values() for name, value in _constants(tree)}
+    return ((file, tree, constants | dict(_constants(tree))) for file, tree in trees.items())
+
+
+def _catalogue() -> Iterator[Text]:
+    for file in sorted((PACKAGE / "report" / "codes").glob("*.toml")):
+        for group in tomllib.loads(file.read_text(encoding="utf-8"))["group"]:
+            yield Text(file.name, group["where"], general=True)
+            yield from (Text(code, entry["remedy"], general=True) for code, entry in group["codes"].items())
+
+
+def _beside(codes: set[str], tree: ast.Module, constants: dict[str, ast.expr]) -> Iterator[Text]:
+    """The texts in calls that name a code. The variable `hint` stands for what it was given last."""
+    named = dict(constants)
+    nodes = (node for node in ast.walk(tree) if isinstance(node, (ast.Assign, ast.Call)))
+    for node in sorted(nodes, key=lambda node: node.lineno):
+        if isinstance(node, ast.Assign):
+            if getattr(node.targets[0], "id", "") == "hint":
+                named["hint"] = node.value
+        elif node.args and (code := _filled(node.args[0], named)) in codes:
+            yield from (Text(code, _filled(part, named)) for part in (*node.args, *(k.value for k in node.keywords)))
 
 
 def _constants(tree: ast.Module) -> Iterator[tuple[str, ast.expr]]:

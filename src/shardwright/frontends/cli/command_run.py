@@ -81,5 +81,6 @@ def read_environment(file: Path, *, passwords: bool = True) -> Environment:
     with unchanged():
         found = read(file, passwords=passwords)
     for problem in found.warnings:
-        click.echo(f"warning: {file}:{problem.line} {problem.path}: {problem.found} [{problem.code}]", err=True)
+        hint = f"\n  hint: {problem.hint}" if problem.hint else ""
+        click.echo(f"warning: {file}:{problem.line} {problem.path}: {problem.found} [{problem.code}]{hint}", err=True)
     return Environment(file, found.spec)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -121,7 +122,7 @@ def _undeclared(topology: Wanted, node: Seat, view: ObservedServer, file: Config
             fix, hint = (
                 Fix.PERSON,
                 "write it under settings to keep it; else  shardwright cli "
-                f"{ENVIRONMENT} {node.name} CONFIG SET {directive.name} {default or chr(34) * 2}",
+                f"{ENVIRONMENT} {node.name} CONFIG SET {directive.name} {shlex.quote(default)}",
             )
         else:
             fix, hint = Fix.RESTART, "write it under settings to keep it; otherwise a restart resets it"

@@ -70,7 +70,7 @@ def plan_refill(topology: Topology, context: RunContext) -> Refill:
     owners = sorted(seat for seat, node in state.nodes.items() if node.slots)
     if not owners:
         hint = (
-            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data=NAME  "
+            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data={topology.name}  "
             "then restore without loses-shard"
         )
         raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)

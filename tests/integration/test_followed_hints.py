@@ -1,0 +1,324 @@
+"""A problem is made on real servers, its hint is typed as it was printed, and the problem is gone.
+
+`tests/unit/report/test_tried_hints.py` checks that no code with a command in its hint is forgotten.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import redis
+from redis.crc import key_slot
+from tests.integration.test_hosts_local import wait_for
+from tests.kit.environments import SHARDWRIGHT, logs_in
+from tests.kit.ports import block
+
+pytestmark = pytest.mark.engine
+
+HERE = "inventories/cache"
+DEPLOY, VERIFY, DRIFT = (f"shardwright {verb} {HERE}" for verb in ("deploy", "verify", "drift"))
+BACKUP = f"shardwright backup create {HERE} --to backups"
+PYINFRA_DRIFT = f"pyinfra -y {HERE}/inventory.py deploy/drift.py"
+
+
+class Project:
+    """What `shardwright init` writes, deployed to this machine."""
+
+    def __init__(self, directory: Path, ports: range) -> None:
+        self.directory, self.ports = directory, ports
+        self.file = directory / HERE / "cluster.yml"
+        self.types("shardwright init cache")
+        self.good = re.sub(r"ports: \[.*?\]", f"ports: {[*ports]}", self.file.read_text())
+        self.noted: object = None
+
+    def types(self, line: str) -> subprocess.CompletedProcess[str]:
+        environ = {"PATH": f"{SHARDWRIGHT.parent}:/usr/bin:/bin", "HOME": str(self.directory), "LANG": "C.UTF-8"}
+        return subprocess.run(
+            ["bash", "-c", f"({line}) 2>&1"],
+            cwd=self.directory,
+            env=environ,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=240,
+            check=False,
+        )
+
+    def does(self, line: str) -> None:
+        done = self.types(line)
+        assert done.returncode == 0, f"{line}\n{done.stdout}"
+
+    def adds(self, lines: str) -> None:
+        self.file.write_text(f"{self.good}\n{lines}\n")
+
+    def servers(self, role: str = "") -> list[redis.Redis]:
+        every = [redis.Redis(port=port, decode_responses=True, socket_timeout=10) for port in self.ports]
+        return [server for server in every if not role or server.role()[0] == role]
+
+    def setting(self, name: str) -> set[str]:
+        return {server.config_get(name)[name] for server in self.servers()}
+
+    def client(self) -> redis.RedisCluster:
+        return redis.RedisCluster("127.0.0.1", self.ports[0], decode_responses=True)
+
+    def found(self, pattern: str) -> Path:
+        return next(self.directory.rglob(pattern))
+
+    def all_answer(self) -> bool:
+        try:
+            return all(logs_in("127.0.0.1", port, None) for port in self.ports)
+        except redis.ConnectionError:
+            return False
+
+    def end(self) -> None:
+        for entry in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if (entry / "cwd").readlink().is_relative_to(self.directory):
+                    os.kill(int(entry.name), signal.SIGKILL)
+
+
+@dataclass(frozen=True)
+class Case:
+    """After `harm`, `line` prints `code`. What its hint says from `begins` on is typed, then `then`; then all is `well`.
+
+    If the hint names an option, it is added to `line`. A command that only looks closer `leads_to` another code.
+    """
+
+    code: str
+    harm: Callable[[Project], object]
+    line: str
+    begins: str
+    well: Callable[[Project], object]
+    then: str = ""
+    leads_to: str = ""
+
+
+def nothing(_: Project) -> None:
+    pass
+
+
+def set_live(name: str, value: str) -> Callable[[Project], None]:
+    def harm(project: Project) -> None:
+        project.noted = project.setting(name)
+        project.servers()[0].config_set(name, value)
+
+    return harm
+
+
+def as_before(name: str) -> Callable[[Project], bool]:
+    return lambda project: project.setting(name) == project.noted
+
+
+def stop_a_replica(project: Project) -> None:
+    project.servers("slave")[0].shutdown()
+    wait_for(lambda: not project.all_answer())
+
+
+def open_a_file(project: Project) -> None:
+    project.found(f"{project.ports[0]}.conf").chmod(0o644)
+
+
+def file_is_shut(project: Project) -> bool:
+    return project.found(f"{project.ports[0]}.conf").stat().st_mode & 0o777 == 0o600
+
+
+def open_a_slot(project: Project) -> None:
+    with project.client() as client:
+        owner = client.get_node_from_key("kept")
+    other = next(s for s in project.servers("master") if s.config_get("port")["port"] != str(owner.port))
+    words = ("SETSLOT", key_slot(b"kept"), "MIGRATING", other.execute_command("CLUSTER", "MYID"))
+    redis.Redis(port=owner.port).execute_command("CLUSTER", *words)
+
+
+def no_open_slot(project: Project) -> bool:
+    return not any(node["migrations"] for server in project.servers() for node in server.cluster("nodes").values())
+
+
+def outdate_a_plan(project: Project) -> None:
+    project.does(f"shardwright plan {HERE} --out plan.json")
+    project.adds("persistence: {fsync: always}")
+
+
+def schedule_backups(project: Project) -> None:
+    (project.directory / "scheduled").mkdir(exist_ok=True)
+    project.adds(f"backup: {{to: {project.directory}/scheduled}}")
+
+
+def back_up_and_write(project: Project) -> None:
+    project.does(BACKUP)
+    project.client().set("kept", "overwritten")
+
+
+def add_a_spare_and_drop_it(project: Project) -> None:
+    project.file.write_text(
+        project.good.replace(f"{project.ports[-1]}]", f"{project.ports[-1]}, {project.ports.stop}]")
+    )
+    project.does(DEPLOY)
+    project.file.write_text(project.good)
+
+
+def spare_is_gone(project: Project) -> bool:
+    for file in project.found(f"{project.ports.stop}.conf").parent.glob(f"{project.ports.stop}.*"):
+        file.unlink()
+    with suppress(redis.ConnectionError):
+        return not logs_in("127.0.0.1", project.ports.stop, None)
+    return True
+
+
+def track_a_password(project: Project) -> None:
+    project.does(
+        f"umask 077; echo correct-horse-battery-staple-1234 >{HERE}/secret; git init -q; git add -f {HERE}/secret"
+    )
+    project.adds("security: {password: {file: secret}}")
+
+
+def move_the_pidfiles(project: Project) -> None:
+    project.file.write_text(project.good.replace("paths: {", "paths: {run: ./moved, "))
+
+
+def keys_are_gone(project: Project) -> bool:
+    return not project.all_answer() and not [*project.directory.rglob(f"{project.ports[0]}/appendonlydir")]
+
+
+BUFFERS, LISTS = "client-output-buffer-limit", "list-max-listpack-size"
+QUICK = {
+    "stopped server": Case("node-silent", stop_a_replica, VERIFY, "shardwright", Project.all_answer),
+    "declared setting": Case(
+        "drift-setting", set_live("appendfsync", "no"), DRIFT, "shardwright", as_before("appendfsync")
+    ),
+    "setting of several words": Case(
+        "drift-setting-undeclared", set_live(BUFFERS, "pubsub 1mb 1mb 1"), DRIFT, "shardwright", as_before(BUFFERS)
+    ),
+}
+SLOW = {
+    "setting that is empty": Case(
+        "drift-setting-undeclared",
+        set_live("notify-keyspace-events", "Ex"),
+        DRIFT,
+        "shardwright",
+        as_before("notify-keyspace-events"),
+    ),
+    "negative setting": Case("drift-setting-undeclared", set_live(LISTS, "5"), DRIFT, "shardwright", as_before(LISTS)),
+    "hosts not compared": Case(
+        "drift-hosts-not-compared", open_a_file, DRIFT, "pyinfra", file_is_shut, then=DEPLOY, leads_to="drift-file"
+    ),
+    "open file": Case("drift-file", open_a_file, PYINFRA_DRIFT, "pyinfra", file_is_shut),
+    "open slot": Case("slots-unsettled", open_a_slot, BACKUP, "shardwright", no_open_slot, then=BACKUP),
+    "primary of a cluster": Case(
+        "primaries-several",
+        nothing,
+        f"shardwright apply {HERE} --primary any",
+        "shardwright",
+        lambda project: len(project.servers("master")) == 3,
+    ),
+    "stale plan": Case(
+        "stale-plan",
+        outdate_a_plan,
+        "shardwright apply --plan plan.json",
+        "shardwright plan",
+        lambda project: project.setting("appendfsync") == {"always"},
+        then="shardwright apply --plan FILE",
+    ),
+    "no inventory": Case(
+        "inventory-not-ours",
+        lambda project: project.file.with_name("inventory.py").unlink(),
+        DEPLOY,
+        "echo",
+        Project.all_answer,
+        then=DEPLOY,
+    ),
+    "hazard of a deploy": Case(
+        "hazard-not-allowed",
+        lambda project: project.adds("persistence: {fsync: 'no'}"),
+        DEPLOY,
+        "--data",
+        lambda project: project.setting("appendfsync") == {"no"},
+    ),
+    "hazard of an apply": Case(
+        "hazard-not-allowed",
+        lambda project: project.adds("persistence: {fsync: 'no'}"),
+        f"shardwright apply {HERE}",
+        "--allow",
+        lambda project: project.setting("appendfsync") == {"no"},
+    ),
+    "no backup": Case(
+        "backup-missing", schedule_backups, VERIFY, "shardwright", lambda p: p.found("scheduled/**/manifest.json")
+    ),
+    "no drill": Case(
+        "backup-drill-missing",
+        lambda project: (schedule_backups(project), project.does(f"shardwright backup create {HERE}")),
+        VERIFY,
+        "shardwright",
+        lambda project: "[recovery-time]" in project.types(VERIFY).stdout,
+    ),
+    "keys in the way": Case(
+        "restore-not-empty",
+        back_up_and_write,
+        f"shardwright restore {HERE} --from backups --allow serves-partial-data",
+        "--",
+        lambda project: project.client().get("kept") == "yes",
+    ),
+    "tracked password": Case(
+        "password-file-tracked",
+        track_a_password,
+        f"shardwright plan {HERE}",
+        "git rm",
+        lambda project: "secret" not in project.types("git ls-files").stdout,
+    ),
+    "unnamed server": Case(
+        "removal-incomplete", add_a_spare_and_drop_it, f"shardwright remove {HERE}", "/", spare_is_gone
+    ),
+    "other paths": Case(
+        "layout-changed", move_the_pidfiles, DEPLOY, "shardwright remove", lambda p: not p.all_answer()
+    ),
+    "wrong name": Case(
+        "confirmation-differs", nothing, f"shardwright remove {HERE} --data confirm_data=other", "--data", keys_are_gone
+    ),
+}
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
+    with block(7) as ports:
+        project = Project(tmp_path_factory.mktemp("project"), ports[:6])
+        yield project
+        project.end()
+
+
+@pytest.fixture
+def project(deployed: Project) -> Project:
+    """The cluster as it should be, with one key."""
+    if deployed.file.read_text() != deployed.good or not deployed.all_answer():
+        deployed.file.write_text(deployed.good)
+        deployed.does(f"{DEPLOY} --data allow=shortens-durability")
+    deployed.client().set("kept", "yes")
+    return deployed
+
+
+def advised(case: Case, printed: str) -> str:
+    """The command that the hint of the case's code gives. Two blanks or punctuation end it."""
+    of_drift = re.search(rf"(?m)^(?:live|person|deploy|restart) +(.*) \[{case.code}\]$", printed)
+    hint = of_drift or re.search(r"(?:hint|what to do): +(.*)", printed.partition(f"[{case.code}]")[2])
+    assert hint, printed
+    command = re.search(rf"(?<![^\s(]){re.escape(case.begins)}(?:'[^']*'|[^'])*?(?=  |[;,)]|$)", hint[1])
+    assert command, hint[1]
+    return f"{case.line} {command[0]}" if case.begins.startswith("--") else command[0]
+
+
+@pytest.mark.parametrize("name", [*QUICK, *(pytest.param(name, marks=pytest.mark.long) for name in SLOW)])
+def test_typing_the_hint_ends_the_problem(project: Project, name: str) -> None:
+    case = (QUICK | SLOW)[name]
+    case.harm(project)
+    done = project.types(advised(case, project.types(case.line).stdout))
+    assert f"[{case.leads_to}]" in done.stdout if case.leads_to else done.returncode == 0, f"{done.args}\n{done.stdout}"
+    if case.then:
+        project.does(case.then)
+    assert case.well(project)

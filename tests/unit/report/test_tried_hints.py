@@ -1,0 +1,76 @@
+"""Each code whose hint has a command or an option is followed by a test, or is listed here with the reason why not.
+
+Follow a new hint in `tests/integration/test_followed_hints.py`. For all hints, `test_hints.py` checks that the parser
+accepts them.
+"""
+
+from __future__ import annotations
+
+import re
+
+from tests.integration.test_followed_hints import QUICK, SLOW
+from tests.unit.report.printed_texts import ROOT, hints
+
+from shardwright.app.run_options import CONSENTS
+from shardwright.frontends.cli import main
+from shardwright.report.codes import catalogue
+
+VERBS = "|".join(main.commands.keys() - {"explain"})
+TO_TYPE = re.compile(rf"\b(shardwright ({VERBS})|pyinfra -y)\b|(?<!\S)--[a-z]")
+
+TYPED = "unit/cli/test_typed_hints.py"
+ELSEWHERE = {
+    f"{TYPED}::test_doing_what_the_hint_says_ends_the_problem": "spec-missing environment-exists drill-unconfirmed",
+    f"{TYPED}::test_hints_lead_from_servers_that_do_not_run_to_the_deploy": "server-unreachable servers-not-running",
+    f"{TYPED}::test_the_option_of_the_hint_allows_what_was_refused": " ".join(CONSENTS),
+    "integration/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": "data-path-changed",
+}
+NOT_FOLLOWED = {
+    "the command only shows more, or checks again after a repair by hand": """
+        adopt-members-together adopt-slots-uneven backup-damaged backup-drill-failed backup-incomplete
+        backup-not-deleted backup-slots-moved backup-unsigned canary-refused command-unanswered drill-not-read-back
+        drill-not-survivable epoch-shared link-down replica-out-of-sync replication-password restore-failed
+        sentinels-unsettled slots-uneven snapshot-not-sent storage-not-timed storage-slow storage-unfit views-differ
+        wait-timed-out""",
+    "it names an option, and only the user knows the value or whether to leave it out": """
+        adopt-member-silent adopt-no-view ansible-group-unknown ansible-missing backup-encrypted backup-not-scheduled
+        backup-not-written backup-remote-unknown backups-unreadable consent-unknown drill-host-left-out
+        drill-kind-unknown host-left-out host-malformed image-no-busybox image-no-library keep-invalid
+        ledger-unreadable limit-matches-nothing not-restored option-refused password-refused plan-damaged plan-foreign
+        plan-not-writable plan-unreadable primary-doubted primary-single primary-unclear pyinfra-group-unknown
+        render-unwritable reports-not-writable restore-engine-older seconds-unreadable setting-left-out
+        snapshot-refused spec-empty user-unknown""",
+    "the option is one of another program": """
+        adopt-not-whole adopt-replicas-uneven adopt-too-few-shards ansible-inventory-failed data-damaged
+        distribution-service-running engine-unrecognised engine-version open-files-low""",
+    "it builds a bundle, which needs a Debian archive": """
+        bundle-arch bundle-download bundle-incomplete bundle-manifest bundle-missing bundle-no-keyring
+        bundle-no-mirror bundle-no-suite bundle-no-version bundle-not-included bundle-other-product
+        bundle-release-expired bundle-unsigned bundle-version engine-without-tls setting-refused-by-build""",
+    "it is a hint for Kubernetes": """
+        adopt-pods adopted-pods-missing drift-object drift-restart hosts-only node-no-containerd object-of-another
+        pod-down pods-missing service-missing volume-of-another""",
+    "it needs several hosts, or NFS": """
+        *-loss-fatal data-dir-moved drill-not-broken drill-not-mended mount-in-use no-server-for-shard storage-stale""",
+    "it needs Sentinels, TLS, passwords or exporters, which the cluster of that test does not have": """
+        password-files restore-needs-password role-differs sentinel-counts sentinel-idle sentinel-option
+        sentinels-disagree sidecar-stopped tls-changed tls-expires-soon tls-not-changed tls-not-loaded tls-other-ca
+        tls-settings user-lacks-rights""",
+    "it needs old backups, lost data or an interrupted restore": """
+        backup-drill-too-old backup-too-old data-directory-deleted no-shard-left nodes-conf-lost restore-incomplete
+        restore-unfinished""",
+}
+
+
+def test_no_hint_with_a_command_is_forgotten() -> None:
+    to_type = {hint.place for hint in hints() if TO_TYPE.search(hint.words)}
+    followed = {case.code for case in (QUICK | SLOW).values()} | set(" ".join(ELSEWHERE.values()).split())
+    excused = set(" ".join(NOT_FOLLOWED.values()).split())
+    assert len(to_type) > 100
+    assert to_type - followed == excused
+    assert followed <= catalogue().keys()
+
+
+def test_the_other_tests_that_follow_hints_exist() -> None:
+    for file, _, name in (test.partition("::") for test in ELSEWHERE):
+        assert f"def {name}(" in (ROOT / "tests" / file).read_text(encoding="utf-8")
