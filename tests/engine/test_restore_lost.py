@@ -130,6 +130,23 @@ def test_a_new_primary_restarts_with_all_keys(
 
 
 @pytest.mark.long
+def test_a_slot_that_was_leaving_the_lost_shard_is_restored_too(tmp_path: Path) -> None:
+    """A survivor has one key of it, but that does not make it the whole slot."""
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
+        site = Site(made, tmp_path, "lost", replicas=0)
+        with site.clients() as clients:
+            clients.set("{c}stayed", 1)  # in slot 7365
+            source, target = (client(clients.nodes_manager.slots_cache[n][0].port, PASSWORD) for n in (7365, 0))
+        saved(site)
+        target.execute_command("CLUSTER SETSLOT", 7365, "IMPORTING", source.execute_command("CLUSTER MYID"))
+        target.pipeline(transaction=False).execute_command("ASKING").set("{c}moved", 2).execute()
+        lose(site, 7365)
+        restore(site)
+        with site.clients() as clients:
+            assert clients.mget("{c}stayed", "{c}moved") == [b"1", b"2"]
+
+
+@pytest.mark.long
 def test_a_deploy_does_not_serve_what_a_failed_restore_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost", replicas=0))

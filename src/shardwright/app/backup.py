@@ -111,6 +111,7 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
             if not (resumed or (full and any(folder.glob("*.rdb*")))):
                 shutil.rmtree(folder, ignore_errors=True)
             raise
+    with session.progress() as progress, session.context(progress) as context:  # a slow copy must not block deploys
         if second is not None:
             copy_backup(spec, folder, backup, second, options.keep, context)
         if options.keep is not None:

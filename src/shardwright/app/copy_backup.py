@@ -5,6 +5,7 @@ Through a host, this machine needs neither restic, rclone, their credentials, no
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -22,6 +23,9 @@ from shardwright.spec.model import ClusterSpec, HostSpec
 from shardwright.storage.control import programs
 from shardwright.storage.control.backup_directory import checksum
 from shardwright.storage.manifest import MANIFEST, SIGNATURE
+
+_CREDENTIALS = re.compile(r"://[^/]*:[^/]*@|^rclone::?[^:]*,")
+"""A URL with a password, or a connection string of rclone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +62,10 @@ def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | N
     if via not in hosts:
         hint = f"one of: {', '.join(hosts)}" if hosts else "leave out --via: the servers are pods"
         raise PlanError("backup-remote-unknown", f"cluster.yml has no host {via!r} to make the copy", hint=hint)
+    if _CREDENTIALS.search(place):
+        text = f"--copy-to has a password or parameters, which all users of {via} would see among its processes"
+        hint = f"keep them in /etc/default/shardwright-backup-{spec.name} there, or in the configuration of rclone"
+        raise PlanError("backup-remote-unknown", text, hint=hint)
     if not place.startswith("/"):
         return Destination(place, hosts[via], programs.read_remote(place)[0])
     if (path := str(PurePosixPath(place))) not in spec.backups:

@@ -74,8 +74,8 @@ def plan_refill(topology: Topology, context: RunContext, has_keys: Callable[[Slo
     rest = give_up_lost_shards_phase(state)[2]
     owners = sorted(seat for seat, node in state.nodes.items() if node.slots)
     if not (owners and (shards := _new_shards(topology, rest))):
-        if lost_owners(state) or not _held(state):
-            _refuse_without_servers(rest.uncovered, owners, has_keys)
+        if owners or lost_owners(state) or not _held(rest):
+            _refuse_without_servers(topology.name, rest.uncovered - SlotSet.of(*_held(rest)), owners, has_keys)
         return Refill(topology, rest.uncovered)
     seats, usual = [shard.primary for shard in shards], {**state.nodes[owners[0]].view.settings, **wanted}
     slots = Phase("assign slots", tuple(AddSlots(shard.primary, shard.slots) for shard in shards), Until.PREPARED, 20.0)
@@ -140,16 +140,22 @@ def _configure(seats: Sequence[Seat], values: Mapping[str, str], *, temporary: b
 
 
 def _held(state: ClusterState) -> dict[int, Seat]:
-    """Unowned slots whose keys a member of the cluster has, and that member. An ordinary plan gives them to it."""
+    """Unowned slots whose keys a member of the cluster has, and that member. An ordinary plan gives them to it.
+
+    A member that was importing a slot has only some of its keys, so it does not count.
+    """
     members = (node for node in state.nodes.values() if node.knows and not is_restoring(node.view))
-    return {slot: node.seat for node in members for slot in node.view.stray if slot in state.uncovered}
+    whole = ((node, node.view.stray.keys() - dict(node.view.myself.importing).keys()) for node in members)
+    return {slot: node.seat for node, slots in whole for slot in slots if slot in state.uncovered}
 
 
-def _refuse_without_servers(slots: SlotSet, owners: Sequence[Seat], has_keys: Callable[[SlotSet], bool]) -> None:
+def _refuse_without_servers(
+    name: str, slots: SlotSet, owners: Sequence[Seat], has_keys: Callable[[SlotSet], bool]
+) -> None:
     """Raise an error if there are keys for these unowned slots, because no server can take them unseen."""
     if not owners:
         hint = (
-            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data=NAME  "
+            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data={name}  "
             "then restore without loses-shard"
         )
         raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)

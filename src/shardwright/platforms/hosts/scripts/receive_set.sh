@@ -11,10 +11,10 @@ fail() {
   exit 1
 }
 
-receive() { # DIRECTORY
+receive() { # DIRECTORY KIB: the free space that it needs
   find "$1" -maxdepth 1 -name '.shardwright-copy.*' -user "$(id -u)" -mtime +0 -exec rm -rf {} + # left by a crash
   free=$(df -Pk "$1" | awk 'NR == 2 { print $4 }')
-  [ "$free" -ge $((2 * SW_KIB)) ] || fail "$1 has $free KiB free, wanted twice the backup's $SW_KIB KiB"
+  [ "$free" -ge "$2" ] || fail "$1 has $free KiB free, wanted $2 KiB; delete old backups or other files there"
   work=$(mktemp -d "$1/.shardwright-copy.XXXXXX")
   trap 'rm -rf "$work"' EXIT
   trap 'exit 1' HUP INT TERM PIPE
@@ -24,12 +24,25 @@ receive() { # DIRECTORY
   printf '%s\n' "$SW_SUMS" | (cd "$set" && sha256sum -c >/dev/null)
 }
 
-delete_old_sets() {
-  left=$SW_KEEP
+is_whole() { # SET: it has a manifest, and each snapshot that this names
+  [ -s "$1/manifest.json" ] || return 1
+  sed -n 's/^ *"file": "\(.*\)",$/\1/p' "$1/manifest.json" | while read -r file; do [ -s "$1/$file" ] || exit 1; done
+}
+
+delete_set() { # SET: only the files of a backup, the manifest first. Other files stay, and with them the folder.
+  (cd "$1" && rm -f manifest.json && rm -f manifest.json.sig ./*.rdb ./*.rdb.age users.acl users.acl.age cluster.yml cluster.yml.age) &&
+    { rmdir "$1" 2>/dev/null || true; }
+}
+
+delete_old_sets() { # those that are older than the SW_KEEP newest whole ones
+  left=$((SW_KEEP - 1))
   printf '%s\n' "$SW_CLUSTER"-????????T??????Z-???? | sort -r | while read -r old; do
-    if [ "$old" = "$SW_NAME" ] || [ ! -f "$old/manifest.json" ]; then continue; fi
-    left=$((left - 1))
-    [ "$left" -gt 0 ] || { rm "$old/manifest.json" && rm -r "$old"; } || exit 1
+    if [ "$old" = "$SW_NAME" ] || [ -L "$old" ] || [ ! -d "$old" ]; then continue; fi
+    if [ "$left" -le 0 ]; then
+      delete_set "$old" || fail "the copy is in place, but the older $old can't be deleted"
+    elif is_whole "$old"; then
+      left=$((left - 1))
+    fi
   done
 }
 
@@ -38,7 +51,7 @@ into_directory() { # as its owner: on NFS, root may be nobody
   owner=$(stat -Lc %U "$SW_DIRECTORY")
   if [ "$(id -u)" = 0 ] && [ "$owner" != root ]; then exec su -s /bin/sh -c "$SELF" "$owner"; fi
   cd "$SW_DIRECTORY"
-  receive "$SW_DIRECTORY"
+  receive "$SW_DIRECTORY" $((SW_KIB + SW_KIB / 10))
   sync "$set"/* "$set"
   mv -T "$set" "$SW_NAME"
   sync .
@@ -55,7 +68,7 @@ through_program() {
     set +a
   fi
   command -v "$SW_PROGRAM" >/dev/null || fail "$SW_PROGRAM is not installed; on Debian: apt-get install $SW_PROGRAM"
-  receive "${TMPDIR:-/var/tmp}"
+  receive "${TMPDIR:-/var/tmp}" $((2 * SW_KIB))
   eval "$SW_COMMANDS" </dev/null
 }
 
