@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 import redis
-from tests.engine.test_backup import PASSWORD, Site, backed_up, fill_in
+from tests.kit.backups import PASSWORD, Site, backed_up, fill_in
 from tests.kit.clusters import client, eventually, lab, nodes_of
 from tests.kit.releases import each_release
 from tests.kit.stale_readers import stale_readers
@@ -135,7 +135,7 @@ def test_a_slot_that_was_leaving_the_lost_shard_is_restored_too(tmp_path: Path) 
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = Site(made, tmp_path, "lost", replicas=0)
         with site.clients() as clients:
-            clients.set("{c}stayed", 1)  # in slot 7365
+            clients.mset({"{c}stayed": 1, "{c}moved": 2})  # in slot 7365
             source, target = (client(clients.nodes_manager.slots_cache[n][0].port, PASSWORD) for n in (7365, 0))
         saved(site)
         target.execute_command("CLUSTER SETSLOT", 7365, "IMPORTING", source.execute_command("CLUSTER MYID"))

@@ -111,13 +111,23 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
             if not (resumed or (full and any(folder.glob("*.rdb*")))):
                 shutil.rmtree(folder, ignore_errors=True)
             raise
+        if second is None:
+            _keep_newest(folder, cluster, options.keep, context)
+            return folder, backup
     with session.progress() as progress, session.context(progress) as context:  # a slow copy must not block deploys
-        if second is not None:
-            copy_backup(spec, folder, backup, second, options.keep, context)
-        if options.keep is not None:
-            for old in delete_old_sets(folder, cluster, options.keep):
-                context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
-        return folder, backup
+        copy_backup(spec, folder, backup, second, options.keep, context)
+        try:
+            with session.locked():
+                _keep_newest(folder, cluster, options.keep, context)
+        except PlanError as error:
+            session.warn(f"no old backup was deleted: {error.message}")
+    return folder, backup
+
+
+def _keep_newest(folder: Path, cluster: str, keep: int | None, context: RunContext) -> None:
+    """Delete old sets. The caller holds the lock, because a backup that is still running looks like an interrupted one."""
+    for old in delete_old_sets(folder, cluster, keep) if keep is not None else ():
+        context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
 
 
 def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSet:
