@@ -24,7 +24,6 @@ class Sum:
     passed: int = 0
     failures: list[str] = field(default_factory=list)
     skips: Counter[str] = field(default_factory=Counter)
-    again: list[str] = field(default_factory=list)
 
 
 def read_section(total: Sum, results: Path, name: str, code: int) -> None:
@@ -39,26 +38,10 @@ def read_section(total: Sum, results: Path, name: str, code: int) -> None:
     except (OSError, ElementTree.ParseError):
         total.failures.append(f"the {name} tests left no results: pytest ended with {code}")
         return
-    read_again(total, results / f"{name}-again.xml")
     if not found and code in (0, NOTHING_COLLECTED):
         total.failures.append(f"there were no {name} tests to run")
-    elif code not in (0, TESTS_FAILED) or (code == TESTS_FAILED and len(total.failures) == before and not total.again):
+    elif code not in (0, TESTS_FAILED) or (code == TESTS_FAILED and len(total.failures) == before):
         total.failures.append(f"the {name} tests: pytest ended with {code}")
-
-
-def read_again(total: Sum, file: Path) -> None:
-    """Tests of real servers and hosts that failed beside others and passed alone: counted as passed, and named."""
-    if not file.exists():
-        return
-    once_more = Sum()
-    for case in ElementTree.parse(file).iter("testcase"):  # noqa: S314 - pytest wrote it just now
-        name = f"{case.get('classname', '')}.{case.get('name', '')}".lstrip(".")
-        read_case(once_more, case)
-        if once_more.passed and name in total.failures:
-            total.failures.remove(name)
-            total.again.append(name)
-            total.passed += 1
-        once_more = Sum()
 
 
 def read_case(total: Sum, case: ElementTree.Element) -> None:
@@ -98,8 +81,6 @@ def main(results: Path) -> int:
     print("\n==== summary ====\n")
     for failure in total.failures:
         print(f"FAILED  {failure}")
-    for name in total.again:
-        print(f"PASSED ONLY ALONE  {name}")
     for reason, count in total.skips.items():
         print(f"SKIPPED {f'{count} x ' if count > 1 else ''}{reason}")
     print(f"{total.passed} passed, {len(total.failures)} failed, {total.skips.total()} skipped")

@@ -15,6 +15,16 @@ settings.load_profile("shardwright")
 
 # Their ports, or the names of their labs, are of each process alone. All other files have fixed ones.
 SPREAD = ("tests/contract/", "tests/engine/", "tests/integration/test_hosts_lab.py")
+# A cluster's lock on this machine goes by its name. Files whose clusters have the same name run in one process.
+SAME_NAME = {
+    "source": ("test_backup.py", "test_seed_boot.py"),
+    "cache": (
+        *("test_backup_schedule.py", "test_adopt_sentinels.py", "test_followed_hints.py"),
+        *("test_first_minutes.py", "test_readme_runs.py"),
+    ),
+    "lost": ("test_restore_lost.py",),
+    "talk": ("test_command_line.py",),
+}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -36,7 +46,9 @@ class ByFileWhereNeeded(LoadFileScheduling):
     """``--dist loadfile``, but for the files whose tests can do without."""
 
     def _split_scope(self, nodeid: str) -> str:
-        return nodeid if nodeid.startswith(SPREAD) else nodeid.split("::", 1)[0]
+        file = nodeid.partition("::")[0]
+        names = (name for name, files in SAME_NAME.items() if file.rpartition("/")[2] in files)
+        return next(names, nodeid if nodeid.startswith(SPREAD) else file)
 
 
 @pytest.hookimpl(optionalhook=True)
