@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
-from tests.kit.clusters import Lab, client, eventually, fail_over, lab, nodes_of, shape
+from click.testing import CliRunner
+from tests.kit.adopting import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand, settled
+from tests.kit.clusters import Lab, client, eventually, fail_over, lab, shape
 from tests.kit.releases import each_release
 
 from shardwright.adapters.resp import RespTransport
@@ -25,9 +26,6 @@ from shardwright.spec.load import load
 
 pytestmark = pytest.mark.engine
 
-PASSWORD = 'a "quoted" pass\'word #1 $HOME %d ü'
-VARIABLE = "SHARDWRIGHT_TEST_ADOPT"
-KEPT = {"save": "3600 1"}
 READS = {"acl|list", "cluster|myid", "cluster|info", "cluster|nodes", "info", "config|get", "auth", "pubsub|channels"}
 OTHERS = {"replconf", "ping", "psync", "config|resetstat", "client|setinfo", "cluster|countkeysinslot"}
 """What the servers say to each other, what the tests' own client says."""
@@ -59,55 +57,6 @@ def made_by_cli(made: Lab, replicas: int = 1) -> None:
     settled(made, len(made.ports) // (1 + replicas))
 
 
-def made_by_hand(
-    made: Lab, slots: Sequence[str] = ("0 5460", "5461 10922", "10923 16383"), follows: str = "012"
-) -> None:
-    """Primaries first; the others follow the primary of the number in `follows`."""
-    primaries = len(slots)
-    for n in range(len(made.ports)):
-        made[n].execute_command("CLUSTER", "SET-CONFIG-EPOCH", n + 1)
-        if n < primaries:
-            made[n].execute_command("CLUSTER", "ADDSLOTSRANGE", *slots[n].split())
-    for n, port in enumerate(made.ports[1:], 1):
-        made[0].execute_command("CLUSTER", "MEET", "127.0.0.1", port)
-        eventually(lambda at=n: len(nodes_of(made[at])) > 1, "the node was met")  # type: ignore[misc]
-    ids = [made[n].execute_command("CLUSTER", "MYID") for n in range(len(made.ports))]
-    for n in range(len(made.ports)):
-        eventually(lambda at=n: set(nodes_of(made[at])) == set(ids), "every node knows all")  # type: ignore[misc]
-    for n, leader in enumerate(follows, primaries):
-        made[n].execute_command("CLUSTER", "REPLICATE", ids[int(leader)])
-    settled(made, primaries)
-
-
-def settled(made: Lab, primaries: int) -> None:
-    """Every node says ok, and all have one picture with so many primaries."""
-
-    def whole() -> bool:
-        views = []
-        for n in range(len(made.ports)):
-            rows = nodes_of(made[n])
-            views.append({i: (r["role"], r["primary"], frozenset(r["slots"])) for i, r in rows.items()})
-        leads = [row for row in views[0].values() if row[0] == "master"]
-        return all(view == views[0] for view in views) and len(leads) == primaries
-
-    def linked(at: int) -> bool:
-        told = made[at].info("replication")
-        return told["role"] == "master" or told["master_link_status"] == "up"
-
-    eventually(whole, "one picture", 60)
-    eventually(lambda: all(map(linked, range(len(made.ports)))), "all replicas linked", 60)
-    eventually(
-        lambda: all(made[n].execute_command("CLUSTER INFO")["cluster_state"] == "ok" for n in range(6)), "ok", 60
-    )
-
-
-def adopt(made: Lab, directory: Path, *options: str, at: int = 4) -> Result:
-    """The command, as a user types it."""
-    words = ["adopt", f"127.0.0.1:{made.ports[at]}", "--name", "taken", "--directory", str(directory), *options]
-    env = {VARIABLE: made.password} if made.password else {}
-    return CliRunner().invoke(main, words + (["--password-env", VARIABLE] if made.password else []), env=env)
-
-
 def assert_nothing_to_do(made: Lab, directory: Path) -> None:
     """By the written file, as every later command reads it."""
     env = {VARIABLE: made.password} if made.password else {}
@@ -123,14 +72,6 @@ def assert_nothing_to_do(made: Lab, directory: Path) -> None:
     ).report
     assert report.healthy, report.findings
     assert (directory / "taken" / "inventory.py").is_file()
-
-
-def commands_since(made: Lab) -> set[str]:
-    """What each server was asked since its counters were reset, by name."""
-    names: set[str] = set()
-    for n in range(len(made.ports)):
-        names |= {name.removeprefix("cmdstat_") for name in made[n].info("commandstats")}
-    return names
 
 
 @pytest.fixture(params=["open", "password"])

@@ -19,9 +19,9 @@ from pathlib import Path
 
 import pytest
 import redis
-from click.testing import CliRunner, Result
-from tests.kit.clusters import Lab, client, eventually, fail_over, lab, product_of
-from tests.kit.environments import ROOT
+from click.testing import Result
+from tests.kit.backups import PASSWORD, Site, backed_up, engine, fill_in, killed, program, run
+from tests.kit.clusters import client, eventually, fail_over, lab
 from tests.kit.ports import block
 from tests.kit.releases import release_or_skip
 from tests.kit.servers import Servers, bundled_binary
@@ -29,26 +29,11 @@ from tests.kit.writer import writing
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app import copy_backup
-from shardwright.frontends.cli import main
 from shardwright.platforms.hosts.control.send_set import archive
 from shardwright.storage.control.restore_keys import StreamKeyWriter
 
 pytestmark = pytest.mark.engine
-PASSWORD = "p@ss/word with 100% of #signs"
 RESTORE = ("restore", "--allow", "serves-partial-data")
-LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
-SPEC = """\
-name: {name}
-engine: {engine}
-shards: {shards}
-replicas: {replicas}
-spread: none
-hosts:
-  - {{name: here, address: 127.0.0.1, connect: "@local", ports: [{ports}]}}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-persistence: {{aof: false, save: ["3600 1"]}}
-settings: {{repl-diskless-sync-delay: 0}}
-"""
 FILL = """
 for n = 1, 500 do
     local key = KEYS[1] .. n
@@ -66,80 +51,8 @@ with SnapshotServer(*map(pathlib.Path, sys.argv[1:])) as server:
 """
 
 
-class Site:
-    """A formed cluster, and its environment."""
-
-    def __init__(self, made: Lab, directory: Path, name: str, replicas: int = 1) -> None:
-        self.made, self.directory = made, directory
-        ports = ", ".join(map(str, made.ports))
-        shards = len(made.ports) // (1 + replicas)
-        text = SPEC.format(name=name, engine=product_of(made.servers[0]), shards=shards, replicas=replicas, ports=ports)
-        (directory / "cluster.yml").write_text(text)
-        done = run("apply", str(directory), "--reports", str(directory / "reports"))
-        assert done.exit_code == 0, done.output
-
-    def clients(self) -> redis.RedisCluster:
-        return redis.RedisCluster("127.0.0.1", self.made.ports[0], password=PASSWORD)
-
-    def delay_snapshots(self, seconds: int) -> None:
-        """Have servers wait before they begin a snapshot for somebody."""
-        for port in self.made.ports:
-            client(port, PASSWORD).config_set("repl-diskless-sync-delay", seconds)
-
-    def primaries(self) -> list[redis.Redis]:
-        return [client(port, PASSWORD) for port in self.made.primary_ports() if self.made.primary_ports()[port]]
-
-
-def run(*words: str) -> Result:
-    return CliRunner().invoke(main, words, env={"SHARDWRIGHT_PASSWORD": PASSWORD})
-
-
-def engine() -> tuple[str, str]:
-    """The option that saves the time to unpack the bundled engine."""
-    return "--server", str(bundled_binary())
-
-
 def assert_refused(done: Result, code: str) -> None:
     assert (done.exit_code in (3, 4, 5), code in done.stderr) == (True, True), done.output
-
-
-def program(*words: str | Path) -> bytes:
-    """The output of another program."""
-    if shutil.which(words[0]) is None:
-        pytest.skip(f"{words[0]} is not installed")
-    return subprocess.run(words, capture_output=True, check=True).stdout
-
-
-def killed(number: int, moment: str, victim: str, *words: str) -> subprocess.CompletedProcess[str]:
-    """Run shardwright: see `tests.kit.killed_backup`."""
-    line = [
-        sys.executable,
-        "-m",
-        "tests.kit.killed_backup",
-        str(number),
-        moment,
-        victim,
-        "shardwright",
-        *words,
-        *engine(),
-    ]
-    environment = {**os.environ, "SHARDWRIGHT_PASSWORD": PASSWORD}
-    return subprocess.run(line, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-
-
-def fill_in(site: Site, count: int, largest: int) -> None:
-    """Strings, of which some expire and one has `largest` bytes, one key of each other kind, and a function."""
-    with site.clients() as all_of_it:
-        for n in range(count):
-            all_of_it.set(f"k{n}", f"v{n}", ex=3_600 if n % 10 == 0 else None)
-        all_of_it.hset("hash", mapping={f"f{n}": n for n in range(1_000)})
-        all_of_it.zadd("scores", {f"m{n}": n / 3 for n in range(300)})
-        all_of_it.rpush("list", *range(1_000))
-        all_of_it.sadd("set", *(f"m{n}" for n in range(1_000)))
-        all_of_it.xadd("stream", {"one": "1"})
-        all_of_it.set(b"binary \xff\x00", random.Random(1).randbytes(largest))
-    for primary in site.primaries():
-        primary.function_load(LIBRARY)
 
 
 @pytest.fixture(scope="module")
@@ -150,15 +63,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         fill_in(found, 1_000, largest=1_000_000)
         found.clients().hexpire("hash", 3_600, "f1")
         yield found
-
-
-def backed_up(site: Site, directory: Path, *options: str) -> Path:
-    """The folder of a new set."""
-    before = {*directory.glob("*")}
-    done = run("backup", str(site.directory), "--to", str(directory), *engine(), *options)
-    assert done.exit_code == 0, done.output
-    (folder,) = {*directory.glob("*")} - before
-    return folder
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.engine.test_backup import PASSWORD, Site, killed, run
+from tests.kit.backups import PASSWORD, Site, killed, run
 from tests.kit.clusters import lab
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(300)]

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.test_hosts_local import little_memory
 from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, wait_for
+from tests.kit.local_cluster import little_memory
 from tests.kit.releases import releases
 from tests.kit.servers import bundled_binary
 from tests.kit.write_gap import gap_of

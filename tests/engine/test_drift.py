@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.engine.test_adopt import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand
+from tests.kit.adopting import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand
 from tests.kit.clusters import Lab, eventually, fail_over, lab, nodes_of
 from tests.kit.releases import each_release
 

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.engine.test_resharding import assert_proved_once_calm, formed, slots_by_port, wanted
 from tests.kit.clusters import Lab, assert_kept, codes, eventually, fill, found, lab
 from tests.kit.refusals import refused
+from tests.kit.slot_moves import assert_proved_once_calm, formed, slots_by_port, wanted
 
 from shardwright.model.report import Severity
 

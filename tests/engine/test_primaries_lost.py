@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.engine.test_resharding import SHORT, assert_proved_once_calm, formed, slots_by_port, wanted
 from tests.kit.clusters import Lab, assert_kept, eventually, fill, found, lab, nodes_of
 from tests.kit.refusals import refused
+from tests.kit.slot_moves import SHORT, assert_proved_once_calm, formed, slots_by_port, wanted
 from tests.kit.transports import Dying, Watching
 
 from shardwright.errors import ObservationError, ShardwrightError

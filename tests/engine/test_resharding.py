@@ -11,6 +11,7 @@ from tests.kit.clusters import Lab, assert_kept, eventually, fill, found, nodes_
 from tests.kit.releases import each_release, releases
 from tests.kit.servers import Server
 from tests.kit.slot_moves import (
+    SHORT,
     assert_alone_and_empty,
     assert_no_slot_is_open,
     assert_nothing_lost,
@@ -30,8 +31,6 @@ from shardwright.model.slots import slot_of
 
 pytestmark = pytest.mark.engine
 FIRST = range(6)
-SHORT = "3000"
-"""A node timeout, in ms, for tests that wait for it to pass."""
 LIBRARY = "#!lua name={0}\nredis.register_function('{0}', function() return {1} end)"
 BIG = {f"big{n}": 500_000 for n in range(20)}
 """Keys that are large beside all others, and their lengths."""

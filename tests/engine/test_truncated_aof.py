@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.engine.test_resharding import assert_proved_once_calm, formed, slots_by_port
 from tests.kit.clusters import assert_kept, eventually, fill, nodes_of
+from tests.kit.slot_moves import assert_proved_once_calm, formed, slots_by_port
 
 pytestmark = pytest.mark.engine
 CUT = 11

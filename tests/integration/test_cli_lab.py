@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.integration.test_hosts_lab import Deployed
 from tests.kit.environments import CANARY
 from tests.kit.lab import Lab
+from tests.kit.lab_cluster import Deployed
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 

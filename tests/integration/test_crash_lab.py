@@ -6,10 +6,10 @@ from contextlib import suppress
 
 import pytest
 import redis
-from tests.integration.test_hosts_lab import Deployed
 from tests.kit.clusters import eventually
 from tests.kit.environments import client
 from tests.kit.lab import Lab, LabHost
+from tests.kit.lab_cluster import Deployed
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(600)]
 UNIT = "shardwright-trial@6379"

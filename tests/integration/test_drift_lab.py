@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.test_hosts_lab import Deployed
 from tests.kit.environments import CANARY
 from tests.kit.lab import Lab
+from tests.kit.lab_cluster import Deployed
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.test_hosts_local import Local, claimed
 from tests.kit.environments import CANARY, client
+from tests.kit.local_cluster import Local, claimed
 
 pytestmark = pytest.mark.engine
 

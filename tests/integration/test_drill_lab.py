@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.integration.test_hosts_lab import Deployed
 from tests.kit.environments import ROOT, client
 from tests.kit.lab import Lab, LabHost
+from tests.kit.lab_cluster import Deployed
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 FASTER = "settings: {cluster-node-timeout: 3000}"

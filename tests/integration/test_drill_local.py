@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.test_hosts_local import Local, claimed, read_until, wait_for
 from tests.kit.environments import CANARY, ROOT, client
+from tests.kit.local_cluster import Local, claimed, read_until, wait_for
 
 pytestmark = pytest.mark.engine
 FASTER = "settings: {cluster-node-timeout: 2000}"

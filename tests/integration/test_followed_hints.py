@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.integration.test_hosts_local import wait_for
 from tests.kit.environments import SHARDWRIGHT, logs_in
+from tests.kit.local_cluster import wait_for
 from tests.kit.ports import block
 
 pytestmark = pytest.mark.engine

@@ -14,50 +14,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import CANARY, NEXT, Environment, Result, client, logs_in, watched_arguments
+from tests.kit.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
 from tests.kit.lab import Lab, LabHost
+from tests.kit.lab_cluster import ENGINES, EXPORTER, Deployed
 from tests.kit.metrics import scrape
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
-
-SPEC = """\
-name: {name}
-engine: {engine}
-shards: 3
-replicas: {replicas}
-spread: {spread}
-ssh: {{user: deploy, key: {key}, known_hosts: {known_hosts}}}
-hosts:
-{hosts}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-{more}
-"""
-
-
-class Deployed(Environment):
-    """A cluster over lab hosts: one server each."""
-
-    def __init__(self, directory: Path, hosts: list[LabHost], engine: str, more: str = "") -> None:
-        self.hosts = hosts
-        super().__init__(directory, self.spec(engine, more))
-
-    def spec(self, engine: str, more: str = "", known_hosts: Path | None = None) -> str:
-        rows = "\n".join(f"  - {{name: {h.name}, address: {h.address}, zone: {h.zone}}}" for h in self.hosts)
-        return SPEC.format(
-            name="trial",
-            engine=engine,
-            replicas=1 if len(self.hosts) == 6 else 0,
-            spread="zone" if len(self.hosts) == 6 else "none",
-            key=self.hosts[0].ssh_key,
-            known_hosts=known_hosts or self.hosts[0].known_hosts,
-            hosts=rows,
-            more=more,
-        )
-
-    def untouched(self, *but: LabHost) -> bool:
-        """Whether nothing of ours lies on the hosts."""
-        asked = ["sh", "-c", "ls -d /opt/shardwright /etc/shardwright /var/lib/shardwright/* 2>/dev/null; true"]
-        return all(not h.exec(asked).stdout.strip() for h in self.hosts if h not in but)
 
 
 @pytest.fixture
@@ -80,14 +42,6 @@ def sudo_calls(host: LabHost) -> int:
     """How many commands sudo has run for us, by the host's own journal."""
     said = host.exec(["sh", "-c", "journalctl -q _COMM=sudo -o cat | grep -c 'COMMAND=/usr/bin/sh'; true"]).stdout
     return int(said.strip() or 0)
-
-
-EXPORTER = "users: {metrics: {role: exporter, password: {file: metrics.secret}}}\nexporter: {listen: host}"
-ENGINES = {
-    "redis": ("redis", EXPORTER, r"Redis server v=7\.0\."),
-    "valkey": ('{product: valkey, version: "8.0", suite: bookworm-backports}', "", r"Valkey server v=8\.0\."),
-    "bundled": ("bundled", "transport: ssh", r"Valkey server v=9\.1\."),
-}
 
 
 @pytest.mark.parametrize("name", ENGINES)

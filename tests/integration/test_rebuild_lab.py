@@ -15,13 +15,13 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.integration.test_hosts_lab import Deployed
 from tests.integration.test_nfs import nfs
 from tests.integration.test_rebuild_local import KEYS, LIBRARY
 from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT, Environment, client
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import Guest, NfsServer, own_kernel
+from tests.kit.lab_cluster import Deployed
 
 from shardwright.spec.mounts import NFS_OPTIONS
 

@@ -17,11 +17,11 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.integration.test_hosts_local import Local, claimed, read_until
 from tests.integration.test_sentinels_local import Deployment, is_proved
 from tests.kit.ansible_runs import BIN
 from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, client
+from tests.kit.local_cluster import Local, claimed, read_until
 from tests.kit.ports import block
 from tests.kit.repeating import repeating
 from tests.kit.servers import bundled_binary

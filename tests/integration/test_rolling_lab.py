@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.test_hosts_lab import ENGINES, Deployed
 from tests.kit.environments import CANARY, client
 from tests.kit.lab import Lab, LabHost
+from tests.kit.lab_cluster import ENGINES, Deployed
 from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]

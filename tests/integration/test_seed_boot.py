@@ -14,11 +14,12 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.engine.test_backup import PASSWORD, Site, engine, fill_in, program, run
-from tests.integration.test_hosts_local import Local, local, read_until
+from tests.integration.test_hosts_local import local
 from tests.integration.test_rebuild_local import clients_at_the_door, killed_pyinfra
+from tests.kit.backups import PASSWORD, Site, engine, fill_in, program, run
 from tests.kit.clusters import eventually, lab
 from tests.kit.environments import CANARY, Result, client
+from tests.kit.local_cluster import Local, read_until
 
 from shardwright.platforms.hosts.preflight import LEAST_FREE_KIB
 

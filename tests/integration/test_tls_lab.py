@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.integration.test_hosts_lab import Deployed
-from tests.integration.test_hosts_local import wait_for
 from tests.kit.environments import CANARY
 from tests.kit.lab import Lab, LabHost
+from tests.kit.lab_cluster import Deployed
+from tests.kit.local_cluster import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 CONFIG = "/etc/shardwright/trial"

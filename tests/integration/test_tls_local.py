@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.test_hosts_local import Local, claimed, read_until, wait_for
 from tests.kit.ansible_runs import Played
 from tests.kit.certificates import Authority, openssl
 from tests.kit.environments import CANARY
+from tests.kit.local_cluster import Local, claimed, read_until, wait_for
 from tests.kit.metrics import EXPORTER, alert_metrics, scrape
 from tests.kit.servers import bundled_binary
 from tests.kit.writer import writing

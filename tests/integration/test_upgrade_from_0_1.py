@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 from redis.cluster import RedisCluster
-from tests.integration.test_hosts_local import claimed
 from tests.kit.environments import CANARY, PYINFRA, ROOT, Environment, client
+from tests.kit.local_cluster import claimed
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 

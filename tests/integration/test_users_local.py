@@ -16,8 +16,8 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.integration.test_hosts_local import Local, claimed, wait_for
 from tests.kit.environments import CANARY, Result, logs_in, watched_arguments
+from tests.kit.local_cluster import Local, claimed, wait_for
 from tests.kit.login_writer import knocking
 
 pytestmark = pytest.mark.engine

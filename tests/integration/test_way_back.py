@@ -16,11 +16,11 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.test_hosts_local import wait_for
 from tests.kit import ways_back
 from tests.kit.certificates import Authority
 from tests.kit.environments import Environment, Result
 from tests.kit.lab import Lab
+from tests.kit.local_cluster import wait_for
 from tests.kit.ports import block
 from tests.kit.ways_back import PASSWORDS, Fields, Way
 

@@ -18,6 +18,8 @@ from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.topology import Topology
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Persistence, Product
 
+SHORT = "3000"
+"""A node timeout, in ms, for tests that wait for it to pass."""
 SHIFTED = 300
 """Slots that move from the second shard to the first. Only a few, because older servers move one slot after the
 other."""

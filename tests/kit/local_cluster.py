@@ -1,0 +1,115 @@
+"""A cluster on this machine that is deployed as a user does it."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from tests.kit.environments import Environment
+from tests.kit.ports import block
+
+SPEC = """\
+name: {name}
+engine: bundled
+shards: 3
+replicas: 1
+spread: none
+hosts:
+  - {{name: here, address: 127.0.0.1, connect: "@local", ports: [{ports}]}}
+ssh: {{sudo: false}}
+service_manager: direct
+user: ""
+bus_offset: 10
+paths: {{base: ./base}}
+security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
+{more}
+"""
+
+
+class Local(Environment):
+    """Six servers of one cluster in a directory of their own."""
+
+    def __init__(self, directory: Path, first: int) -> None:
+        self.name = f"test-{first}"
+        self.ports = list(range(first, first + 6))
+        self.base = directory / "base"
+        super().__init__(directory, self.spec())
+
+    def spec(self, more: str = "") -> str:
+        return SPEC.format(name=self.name, ports=", ".join(map(str, self.ports)), more=more)
+
+    def pids(self) -> list[str]:
+        return [(self.base / f"run/{self.name}/{port}/server.pid").read_text().strip() for port in self.ports]
+
+    def config(self, port: int) -> str:
+        return (self.base / f"config/{self.name}/{port}.conf").read_text()
+
+    def servers(self) -> list[int]:
+        """Processes that work in our directory."""
+        found = []
+        for entry in Path("/proc").iterdir():
+            try:
+                if entry.name.isdigit() and Path(os.readlink(entry / "cwd")).is_relative_to(self.base):
+                    found.append(int(entry.name))
+            except OSError:
+                continue
+        return found
+
+    def end(self) -> None:
+        """End what is left."""
+        for pid in self.servers():
+            os.kill(pid, signal.SIGKILL)
+        wait_for(lambda: not self.servers())
+
+
+@contextmanager
+def claimed(directory: Path) -> Iterator[Local]:
+    """One on ports that no other test has."""
+    with block(20) as ports:
+        made = Local(directory, ports[0])
+        try:
+            yield made
+        finally:
+            made.end()
+
+
+def read_until(process: subprocess.Popen[str], words: str) -> None:
+    assert process.stderr is not None
+    for line in process.stderr:
+        if words in line:
+            return
+    raise AssertionError(f"it ended without saying {words!r}")
+
+
+def wait_for(what: Callable[[], bool], seconds: float = 60) -> None:
+    end = time.monotonic() + seconds
+    while not what():
+        assert time.monotonic() < end, "not within the limit"
+        time.sleep(0.05)
+
+
+MEMORY = Path("/sys/fs/cgroup/memory")
+"""Where groups of processes are given less memory than there is (the first version of control groups, as root)."""
+
+
+@contextmanager
+def little_memory(pid: int, more: int) -> Iterator[None]:
+    """The process may use so many bytes more than now, and is killed by the kernel beyond that."""
+    group = MEMORY / f"shardwright-test-{pid}"
+    try:
+        group.mkdir()
+    except OSError as error:
+        pytest.skip(f"no group of processes with a limit can be made here: {error}")
+    try:
+        (group / "memory.limit_in_bytes").write_text(str(more))
+        (group / "cgroup.procs").write_text(str(pid))
+        yield
+    finally:
+        wait_for(lambda: not (group / "cgroup.procs").read_text())
+        group.rmdir()
