@@ -76,6 +76,23 @@ def test_new_pods_get_a_backup_and_no_client_sees_half_of_it(source: Pods, targe
     assert has_all_keys(target)
 
 
+@pytest.mark.long
+def test_a_shard_that_lost_its_volume_comes_back(source: Pods, tmp_path: Path) -> None:
+    sets, pod = str(tmp_path / "sets"), "saved-shard-2-0"
+    expect(source, 0, "backed up 300 keys", "backup", "--to", sets)
+    source.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
+    source.kubectl("delete", "pod", pod)
+    wait_for(
+        lambda: (
+            source.kubectl("get", "pod", pod, "--ignore-not-found", "--output=jsonpath={.status.phase}") == "Running"
+        )
+    )
+    expect(source, 4, "loses-shard", "deploy")
+    expect(source, 0, "would restore the lost shards", "restore", "--from", sets, "--allow", "loses-shard", "--dry")
+    expect(source, 0, "[restored]", "restore", "--from", sets, "--allow", "loses-shard")
+    assert has_all_keys(source)
+
+
 def test_the_api_server_accepts_the_cron_jobs_for_restricted_pods(target: Pods) -> None:
     """Pod Security only warns about a CronJob whose pods it would reject."""
     target.write(SMALL, ("persistence:", "backup: {to: /backups}\npersistence:"))

@@ -143,7 +143,7 @@ def test_only_a_process_in_the_data_directory_is_killed(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("source", "codes"), [("nfs1:/new/h1/", []), ("nfs1:/old/h1", ["storage-unfit"])])
 def test_a_directory_must_be_on_the_wanted_export(exported: Blueprint, source: str, codes: list[str]) -> None:
-    state = StorageState("h1", "/var/lib/shardwright", StorageUse.BACKUP, replace(NFS, source=source))
+    state = StorageState("h1", "/var/lib/shardwright", StorageUse.BACKUP, replace(NFS, source=source), free=1 << 30)
     assert [finding.code for finding in judge(with_wanted_export(state, exported.mounts), "")] == codes
 
 
@@ -158,8 +158,12 @@ def test_an_outage_is_told_and_changes_no_verdict(use: str, option: str, said: s
     assert not [*outage(replace(state, mount=MountState("/dev/sda", "xfs", "rw")))]
 
 
-def test_a_file_system_without_inodes_is_unfit() -> None:
-    lines = ["mount\t/dev/sda\t/\text4\trw", "space\t9000 4096 5000 12", "end\t"]
+@pytest.mark.parametrize(
+    ("space", "found"),
+    [("90000 4096 5000 12", "unfit"), ("900 4096 5000 4000", "unfit"), ("90000 4096 5000 4000", "good")],
+)
+def test_a_file_system_without_space_or_inodes_is_unfit(space: str, found: str) -> None:
+    lines = ["mount\t/dev/sda\t/\text4\trw", f"space\t{space}", "end\t"]
     state = parse("h1", "/srv", StorageUse.BACKUP, lines)
     assert state is not None
-    assert verdict(judge(state, "")) == "unfit"
+    assert verdict(judge(state, "")) == found

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts.blueprint import Mount
+from shardwright.platforms.hosts.preflight import LEAST_FREE_KIB
 from shardwright.platforms.hosts.state import MountState
 from shardwright.spec.mounts import StorageUse
 
@@ -95,6 +96,9 @@ def judge(state: StorageState, fsync: str) -> Iterator[Finding]:
     if state.files is not None and state.files < LEAST_FILES:
         text = f"{where}: only {state.files:,} more files fit there"
         yield Finding("storage-unfit", Severity.ERROR, state.host, text, f"delete files there: df -i {state.path}")
+    if state.free < LEAST_FREE_KIB * 1024:
+        text = f"{where}: only {state.free >> 20} MiB are free there; wanted at least {LEAST_FREE_KIB >> 10} MiB"
+        yield Finding("storage-unfit", Severity.ERROR, state.host, text, f"make room there: df -h {state.path}")
     if state.on_nfs:
         yield from _nfs(state, where)
     limits = SLOW.get(fsync) if data else None

@@ -24,7 +24,8 @@ def client_limit(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             )
             hint = (
                 f"allow its process {least + 32:,} open files and restart it (systemd: LimitNOFILE is in its unit; "
-                "service_manager: direct: ulimit -Hn of the user who deploys), or set maxclients in cluster.yml"
+                "service_manager: direct: ulimit -Hn of the user who deploys; pods: LimitNOFILE of the container "
+                "runtime), or set maxclients in cluster.yml"
             )
             severity = Severity.ERROR if wanted else Severity.WARNING
             yield Finding("open-files-low", severity, name, message, hint)
