@@ -1,6 +1,6 @@
 """`shardwright image build`: packs the bundled engine into an image, for clusters that can't reach a registry.
 
-Bundles for several processors make one image. Each node's containerd takes the part for its own processor.
+Bundles for several architectures make one image. Each node's containerd takes the part for its own architecture.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.oci_archive import Image, joined
 
 Bundles = Sequence[Path | None]
-"""Archives of `shardwright bundle build`, one for each processor. None is the default bundle."""
+"""Archives of `shardwright bundle build`, one for each architecture. None is the default bundle."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ def build_image(bundles: Bundles = (None,), busybox: Path | None = None) -> Buil
     """Build the container image of an engine.
 
     Args:
-        bundles: the engine for each processor.
+        bundles: the engine for each architecture.
         busybox: the shell for a bundle that has none; None: this machine's.
 
     Raises:
@@ -64,12 +64,12 @@ def node_image(bundles: Bundles = (None,)) -> NodeImage:
 
 
 def _manifests(bundles: Bundles) -> list[Manifest]:
-    """Pods move between nodes with their data, so all processors must get the same version."""
+    """Pods move between nodes with their data, so all architectures must get the same version."""
     found = [read_manifest(bundle or default_bundle()) for bundle in bundles]
     if len({(one.product, one.version) for one in found}) > 1 or len({one.arch for one in found}) < len(found):
         has = ", ".join(f"{one.product} {one.version} for {one.arch}" for one in found)
-        text = f"the bundles have {has}; wanted one version, and one bundle for each processor"
-        raise PlanError("bundles-unlike", text, hint=f"{_build_command(found[0])} --arch PROCESSOR")
+        text = f"the bundles have {has}; wanted one version, and one bundle for each architecture"
+        raise PlanError("bundles-unlike", text, hint=f"{_build_command(found[0])} --arch ARCH")
     return found
 
 

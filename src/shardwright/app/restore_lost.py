@@ -99,7 +99,9 @@ def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
 def _why_no_keys(made: Refill) -> str:
     if not made.unowned:
         return "no shard is lost, so there are no keys to write"
-    return f"{len(made.unowned):,} slots only get an owner: a server has their keys, or the backup has none"
+    return (
+        f"{len(made.unowned):,} slots are assigned without a restore: a server has their keys, or the backup has none"
+    )
 
 
 def _require_slots(source: SetReader, slots: SlotSet) -> None:

@@ -53,7 +53,7 @@ def obstacle(environment: Environment, source: SetReader, version: str = "") -> 
     if len(backup.shards) > len(topology.nodes):
         return f"the backup has {len(backup.shards)} shards, and the cluster only {len(topology.nodes)} servers"
     if len(backup.shards) > len(topology.shards) and dict(topology.settings).get(seeding.MIN_REPLICAS, "0") != "0":
-        return f"replicas would have to load snapshots, too, and {seeding.MIN_REPLICAS} needs them"
+        return f"replicas would have to load snapshots too, but {seeding.MIN_REPLICAS} needs them as replicas"
     wanted = Version.parse(version) if version else VersionRange.parse(topology.versions)
     unreadable = blocked(backup.product, Version.parse(backup.version), topology.product, wanted)
     return unreadable.reason if unreadable else ""

@@ -254,6 +254,11 @@ class StorageClass:
         """Whether nodes need the NFS client."""
         return "nfs" in self.provisioner
 
+    @property
+    def open_to_all(self) -> bool:
+        """Whether the driver lets all users write to a new volume."""
+        return self.on_nfs and dict(self.parameters).get("mountPermissions") == "0777"
+
 
 @dataclass(frozen=True, slots=True)
 class NfsExport:
@@ -276,7 +281,7 @@ class KubernetesSpec:
     Attributes:
         image: image of the server, with tag or digest; empty until the image of the bundled engine is built.
         nodes: nodes that pods may use, and how ssh reaches them; empty if shardwright does not prepare the nodes.
-        bundles: paths of the bundles for nodes with another processor than that of `engine`.
+        bundles: paths of the bundles for nodes with another architecture than that of `engine`.
         pull_policy: when a node pulls the image, as in Kubernetes.
         context: context of the kubeconfig; empty for the current one.
         kubeconfig: path on the control machine; empty for the default files.

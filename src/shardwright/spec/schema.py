@@ -169,7 +169,7 @@ class KubernetesSection(Section):
     image: Annotated[str, AfterValidator(names.image)] = Field(default="", description="an image of the server")
     nodes: list[NodeSection] = Field(default=[], description="the nodes that pods may use, to be prepared by ssh")
     ssh: SshSection = Field(default=SshSection(), description="how these nodes are reached")
-    bundles: list[PathText] = Field(default=[], description="bundles for nodes with other processors")
+    bundles: list[PathText] = Field(default=[], description="bundles for nodes with other architectures")
     context: str = Field(default="", description="a context of the kubeconfig")
     kubeconfig: PathText = Field(default="", description="path of a kubeconfig")
     namespace: Annotated[str, AfterValidator(names.object_name)] = Field(default="", description="a namespace")

@@ -63,6 +63,12 @@ def test_the_kubelet_need_not_walk_through_a_volume_of_the_nfs_driver() -> None:
     assert [volume["secret"]["defaultMode"] for volume in pod["volumes"] if "secret" in volume] == [0o444]
 
 
+def test_a_volume_that_is_not_open_to_all_gets_the_group_of_the_servers() -> None:
+    storage = '  storage: {provisioner: nfs.csi.k8s.io, parameters: {mountPermissions: "0770"}}\n'
+    found = parsed(pods(SPEC.replace("  resources:", f"{storage}  resources:")))
+    assert found["StatefulSet cache-shard-1"]["spec"]["template"]["spec"]["securityContext"]["fsGroup"] == 999
+
+
 def test_a_setting_changes_no_pod_template() -> None:
     """Else a setting that servers take while they run would ask for a restart of all."""
     before, after = pods(), pods(SPEC.replace("600mb", "500mb"))

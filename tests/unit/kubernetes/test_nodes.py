@@ -56,7 +56,7 @@ def test_nodes_that_are_ready_are_left_alone() -> None:
         ({"clock": str(int(NOW) - 60)}, "node-clock", "n2: its clock is 59 s behind"),
         ({"hostname": "n1"}, "node-hostname", "n1 and n2 both have the hostname n1"),
         ({"containerd": "there is no ctr"}, "node-no-containerd", "n2: containerd does not answer: there is no ctr"),
-        ({"arch": "aarch64"}, "node-architecture", "n2: its processor is aarch64"),
+        ({"arch": "aarch64"}, "node-architecture", "n2: its architecture is aarch64"),
         ({"image": "sha256:2"}, "node-not-ready", "n2: after all changes it still needs: import shardwright.invalid"),
         ({"nfs": ""}, "node-not-ready", "n2: after all changes it still needs: install the NFS client"),
         ({"pinned": "no"}, "node-not-ready", "n2: after all changes it still needs: import shardwright.invalid"),
@@ -95,7 +95,7 @@ def test_a_node_without_a_bundle_stops_all_changes_until_there_is_one() -> None:
         ({"arch": platform.machine()}, "bundles-unlike"),
     ],
 )
-def test_a_second_bundle_needs_another_processor_the_same_version_and_a_shell(
+def test_a_second_bundle_needs_another_architecture_the_same_version_and_a_shell(
     other: dict[str, Any], code: str, tmp_path: Path
 ) -> None:
     arch = "x86_64" if platform.machine() == "aarch64" else "aarch64"

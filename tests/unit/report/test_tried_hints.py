@@ -24,6 +24,8 @@ ELSEWHERE = {
     f"{TYPED}::test_hints_lead_from_servers_that_do_not_run_to_the_deploy": "server-unreachable servers-not-running",
     f"{TYPED}::test_the_option_of_the_hint_allows_what_was_refused": " ".join(CONSENTS),
     "integration/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": "data-path-changed",
+    "integration/test_kubernetes_architectures.py::"
+    "test_a_node_with_another_architecture_gets_its_engine_by_the_command_of_the_hint": "node-architecture",
 }
 NOT_FOLLOWED = {
     "the command only shows more, or checks again after a repair by hand": """
@@ -46,9 +48,9 @@ NOT_FOLLOWED = {
     "it builds a bundle, which needs a Debian archive": """
         bundle-arch bundle-download bundle-incomplete bundle-manifest bundle-missing bundle-no-keyring
         bundle-no-mirror bundle-no-suite bundle-no-version bundle-not-included bundle-other-product
-        bundle-release-expired bundle-unsigned bundle-version engine-without-tls setting-refused-by-build""",
+        bundle-release-expired bundle-unsigned bundle-version bundles-unlike engine-without-tls setting-refused-by-build""",
     "it is a hint for Kubernetes": """
-        adopt-pods adopted-pods-missing drift-object drift-restart hosts-only node-no-containerd object-of-another
+        adopt-pods adopted-pods-missing drift-node drift-object drift-restart hosts-only node-no-containerd object-of-another
         pod-down pods-missing service-missing volume-of-another""",
     "it needs several hosts, or NFS": """
         *-loss-fatal data-dir-moved drill-not-broken drill-not-mended mount-in-use no-server-for-shard storage-stale""",

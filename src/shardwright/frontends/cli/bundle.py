@@ -20,7 +20,7 @@ def bundle() -> None:
 @click.option("--suite", help="Debian suite. Default: the newest stable one that has the product.")
 @click.option("--version", help="Version range. Default: what the suite has.")
 @click.option("--arch", help="x86_64 or aarch64. Default: this machine's.")
-@click.option("--with-shell", is_flag=True, help="Add busybox, for Kubernetes nodes with another processor.")
+@click.option("--with-shell", is_flag=True, help="Add busybox, for Kubernetes nodes with another architecture.")
 @click.option("--mirror", help="Debian archive to use. Default: this machine's apt sources.")
 @click.option("--security-mirror", help="With --mirror: archive of security updates. Default: none.")
 @click.option(

@@ -21,7 +21,7 @@ def image() -> None:
     "bundles",
     type=click.Path(path_type=Path),
     multiple=True,
-    help="Bundle from `shardwright bundle build`; one for each processor. Default: the one in this package.",
+    help="Bundle from `shardwright bundle build`; one for each architecture. Default: the one in this package.",
 )
 @click.option(
     "--busybox", type=click.Path(path_type=Path), help="Shell for the image. Default: this machine's busybox."

@@ -62,7 +62,7 @@ def _with_lost_shards(environment: str, place: Path, options: Options, *, dry: b
     with unchanged():
         options = prepare(read_environment(find_file(environment)), place, options)
     if dry and options.lost_from is not None:
-        click.echo(f"{announcement(options.lost_from)}; without that, the plan would be:")
+        click.echo(f"{announcement(options.lost_from)}; without the restore, the plan would be:")
     return options
 
 

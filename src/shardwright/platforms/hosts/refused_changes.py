@@ -77,7 +77,8 @@ def _layout(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
     running = {i.name for i in blueprint.servers if server_process(i, state, blueprint.manager) is not None}
     other = {(key, was) for name, key, was in state.layout if name in running and was != wanted.get(key, was)}
     for key, was in sorted(other):
-        way = "deploy a second cluster, and move the data" if key == "mode" else f"with the old value, {STOP_FIRST}"
+        stop = f"with the old value, {STOP_FIRST} with the new one"
+        way = "deploy a second cluster, and move the data" if key == "mode" else stop
         yield PlanError(
             "layout-changed",
             f"{who}: its servers run with {key}: {was}, and cluster.yml now wants {wanted[key]}",

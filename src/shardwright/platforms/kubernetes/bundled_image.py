@@ -70,7 +70,7 @@ class Surroundings:
 
 
 def own_shell(busybox: bytes) -> Surroundings:
-    """The shell of a bundle. It may be for another processor, so it can't be asked for its tools.
+    """The shell of a bundle. It may be for another architecture, so it can't be asked for its tools.
 
     Raises:
         ApplyError: ``image-no-busybox``.
@@ -84,7 +84,7 @@ def own_shell(busybox: bytes) -> Surroundings:
 
 
 def engine_image(engine: EngineFiles, contents: Mapping[str, bytes], around: Surroundings) -> Image:
-    """Build the image for one processor, from the `contents` of the files. The same arguments give the same digest."""
+    """Build the image for one architecture, from the `contents` of the files. The same arguments give the same digest."""
     files = dict(contents)
     for path, offset, size in engine.interpreters:
         files[path] = _with_loader(files[path], engine.loader, offset, size)

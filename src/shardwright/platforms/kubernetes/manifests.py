@@ -219,7 +219,7 @@ def _pod(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, 
         "storage_size": kube.storage_size,
         # For an fsGroup, the kubelet walks through the volume. Under root_squash it may not, and the pod never starts
         # again. Without one, Secrets belong to root, so all users in the pod may read them.
-        "shared_volume": kube.made_class is not None and kube.made_class.on_nfs,
+        "shared_volume": kube.made_class is not None and kube.made_class.open_to_all,
         "volume": VOLUME,
         "tls_secret": tls_secret(spec),
         "certificates": CERTIFICATES,

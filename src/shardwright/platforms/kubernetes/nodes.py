@@ -26,8 +26,8 @@ class NodeImage:
 
     Attributes:
         name: its name on the nodes.
-        arches: the processors that it runs on, as `uname -m` names them.
-        build_command: the command that builds a bundle for another processor, without its `--arch`.
+        arches: the architectures that it runs on, as `uname -m` names them.
+        build_command: the command that builds a bundle for another architecture, without its `--arch`.
         archive: builds the OCI archive.
         digest: builds it, and gives its ``sha256:...``.
     """
@@ -45,7 +45,7 @@ class NodeState:
 
     Attributes:
         hostname: its hostname. NFS servers identify clients by it.
-        arch: its processor, as `uname -m` names it.
+        arch: its architecture, as `uname -m` names it.
         skew: how many seconds its clock is ahead of ours, at least; negative if it is behind.
         overcommit: the value of ``vm.overcommit_memory``.
         huge_pages: ``always``, ``madvise`` or ``never``; empty if the kernel does not support them.

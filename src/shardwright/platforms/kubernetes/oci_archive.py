@@ -43,7 +43,7 @@ class Image:
     Attributes:
         descriptor: refers to its manifest, or to the index.
         blobs: all its parts, by their SHA-256 hash (hexadecimal).
-        arch: its processor; empty for an index.
+        arch: its architecture; empty for an index.
     """
 
     descriptor: Mapping[str, Any]
@@ -101,7 +101,7 @@ def image(arch: str, entries: Iterable[Entry], container: Mapping[str, Any]) -> 
 
 
 def joined(images: Sequence[Image]) -> Image:
-    """One image with those for several processors. It has the same digest on all of them."""
+    """One image with those for several architectures. It has the same digest on all of them."""
     if len(images) == 1:
         return images[0]
     listed = [{**one.descriptor, "platform": _platform(one.arch)} for one in sorted(images, key=lambda one: one.arch)]

@@ -61,7 +61,7 @@ def send_set(
     except OSError as error:
         said = [str(error)]
     if said[-1:] != ["copied"]:
-        text = f"{subject(host)}: the backup was not copied: {printable(' / '.join(said[-5:]), 600) or 'no words'}"
+        text = f"{subject(host)}: copying the backup failed: {printable(' / '.join(said[-5:]), 600) or 'no output'}"
         raise ApplyError("backup-not-copied", text, hint="fix the reported problem on that host, and back up again")
 
 

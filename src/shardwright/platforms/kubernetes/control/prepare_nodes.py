@@ -135,7 +135,7 @@ def _judge(node: HostSpec, state: NodeState, image: NodeImage | None) -> None:
         hint = "is this a node of the cluster? With another container runtime, give it the image by hand"
         raise ObservationError("node-no-containerd", text, hint=hint)
     if image is not None and state.arch not in image.arches:
-        text = f"{node.name}: its processor is {state.arch}, and the bundled engine is for {', '.join(image.arches)}"
+        text = f"{node.name}: its architecture is {state.arch}, and the bundled engine is for {', '.join(image.arches)}"
         hint = "name an image for it in kubernetes.image, or remove the node from kubernetes.nodes"
         if state.arch in ARCHITECTURES:
             hint = f"{image.build_command} --arch {state.arch}; then add the file to kubernetes.bundles"

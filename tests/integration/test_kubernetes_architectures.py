@@ -1,4 +1,4 @@
-"""One image for nodes with different processors. The lab's nodes are x86_64, so an emulator runs the part for aarch64."""
+"""One image for nodes with different architectures. The lab's nodes are x86_64, so an emulator runs the part for aarch64."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def as_on_aarch64(node: Node, name: str, script: str) -> str:
 
 
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="it emulates aarch64 on x86_64")
-def test_a_node_with_another_processor_gets_its_engine_by_the_command_of_the_hint(
+def test_a_node_with_another_architecture_gets_its_engine_by_the_command_of_the_hint(
     kubernetes: KubernetesCluster, tmp_path: Path
 ) -> None:
     if (lab := kubernetes.lab) is None:
