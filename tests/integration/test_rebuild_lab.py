@@ -62,7 +62,8 @@ def assert_back(host: LabHost, servers: int, wanted: dict[str, str]) -> None:
     with clients(host) as cluster:
         assert cluster.mget_nonatomic([*wanted]) == [*wanted.values()]
         assert cluster.dbsize(target_nodes="primaries") == len(wanted)
-        assert [client(n.host, n.port).fcall_ro("greet", 0) for n in cluster.get_nodes()] == ["hello"] * servers
+        nodes = (at.split(":") for at in cluster.cluster_nodes())  # CLUSTER SLOTS omits replicas before a first write
+        assert [client(ip, int(port)).fcall_ro("greet", 0) for ip, port in nodes] == ["hello"] * servers
 
 
 def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path: Path) -> None:
