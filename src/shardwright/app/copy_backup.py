@@ -7,15 +7,13 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from shardwright.app.hosts_over_ssh import connections
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet
-from shardwright.model.progress import Moment, ProgressEvent, spaced
-from shardwright.model.wording import size
+from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.send_set import archive, send_set
@@ -115,18 +113,7 @@ def _through_host(
         "SW_PROGRAM": to.program,
         "SW_COMMANDS": "\n".join(f"limited {seconds:.0f} {to.program} {line}" for line in lines),
     }
-    data = _paced(archive(folder / name for name in sums), str(to), context)
+    limit = BandwidthLimit(context.clock, context.bytes_per_second)
+    data = limit.paced(archive(folder / name for name in sums), str(to), context.progress)
     with connections(spec) as tunnels:
         send_set(to.host, tunnels, variables, data, seconds * (len(commands) + 1))
-
-
-def _paced(data: Iterable[bytes], phase: str, context: RunContext) -> Iterator[bytes]:
-    """Add progress and the bandwidth limit."""
-    limit, sent = BandwidthLimit(context.clock, context.bytes_per_second), 0
-    progress = spaced(context.progress, context.clock.now)
-    for piece in data:
-        limit.begin()
-        yield piece
-        sent += len(piece)
-        progress(ProgressEvent(Moment.WAITING, phase, size(sent)))
-        limit.spend(len(piece))

@@ -1,7 +1,6 @@
 """`open_platform`: opens the platform that an environment names, for front ends that only work on the servers.
 
-Hosts are reached over shardwright's own ssh connections, pods through
-the API server.
+Hosts are reached over shardwright's own ssh connections, pods through the API server.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from shardwright.engines import Version, VersionRange
 from shardwright.engines.upgrade_paths import blocked
 from shardwright.errors import ShardwrightError
 from shardwright.model.backup import ShardSnapshot
-from shardwright.model.progress import Moment, ProgressEvent, spaced
+from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import size
@@ -193,13 +193,7 @@ class SeedBoot:
 
     def _parts(self, seat: Seat, snapshot: ShardSnapshot, limit: BandwidthLimit) -> Iterator[bytes]:
         """Yield a snapshot in parts, with progress and the bandwidth limit."""
-        phase, sent = f"send {snapshot.shard} to {seat} ({size(snapshot.size)})", 0
-        progress = spaced(self.context.progress, self.context.clock.now)
+        phase = f"send {snapshot.shard} to {seat} ({size(snapshot.size)})"
         self.context.progress(ProgressEvent(Moment.STARTED, phase))
-        for part in self.source.parts(snapshot):
-            limit.begin()
-            yield part
-            sent += len(part)
-            progress(ProgressEvent(Moment.WAITING, phase, size(sent)))
-            limit.spend(len(part))
+        yield from limit.paced(self.source.parts(snapshot), phase, self.context.progress)
         self.context.progress(ProgressEvent(Moment.FINISHED, phase))

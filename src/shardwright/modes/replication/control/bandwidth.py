@@ -7,6 +7,10 @@ is followed by a pause.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
+from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
+from shardwright.model.wording import size as size_text
 from shardwright.ports import Clock
 
 BURST = 0.1
@@ -42,3 +46,13 @@ class BandwidthLimit:
         rest = self._paid - self._clock.now()
         if rest > 0:
             self._clock.sleep(rest)
+
+    def paced(self, parts: Iterable[bytes], phase: str, progress: Progress) -> Iterator[bytes]:
+        """Yield `parts` within the limit, and report the bytes sent so far as the progress of `phase`."""
+        tell, sent = spaced(progress, self._clock.now), 0
+        for part in parts:
+            self.begin()
+            yield part
+            sent += len(part)
+            tell(ProgressEvent(Moment.WAITING, phase, size_text(sent)))
+            self.spend(len(part))
