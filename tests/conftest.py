@@ -19,7 +19,7 @@ SPREAD = ("tests/contract/", "tests/engine/", "tests/integration/test_hosts_lab.
 SAME_NAME = {
     "source": ("test_backup.py", "test_seed_boot.py"),
     "cache": (
-        *("test_backup_schedule.py", "test_adopt_sentinels.py", "test_followed_hints.py"),
+        *("test_backup_schedule.py", "test_adopt_sentinels.py"),
         *("test_first_minutes.py", "test_readme_runs.py"),
     ),
     "lost": ("test_restore_lost.py",),

@@ -1,14 +1,14 @@
 """Each code whose hint has a command or an option is followed by a test, or is listed here with the reason why not.
 
-Follow a new hint in `tests/integration/test_followed_hints.py`. For all hints, `test_hints.py` checks that the parser
-accepts them.
+A test follows a hint if it gives the code to `advised` or `Case` of `tests/kit/hints.py`. For all hints,
+`tests/unit/report/test_hints.py` checks that the parser accepts them.
 """
 
 from __future__ import annotations
 
+import ast
 import re
 
-from tests.integration.test_followed_hints import QUICK, SLOW
 from tests.unit.report.printed_texts import ROOT, hints
 
 from shardwright.app.run_options import CONSENTS
@@ -18,7 +18,7 @@ from shardwright.report.codes import catalogue
 VERBS = "|".join(main.commands.keys() - {"explain"})
 TO_TYPE = re.compile(rf"\b(shardwright ({VERBS})|pyinfra -y)\b|(?<!\S)--[a-z]")
 
-TYPED = "unit/cli/test_typed_hints.py"
+TYPED = "hints/test_first_steps.py"
 ELSEWHERE = {
     f"{TYPED}::test_doing_what_the_hint_says_ends_the_problem": "spec-missing environment-exists drill-unconfirmed",
     f"{TYPED}::test_hints_lead_from_servers_that_do_not_run_to_the_deploy": "server-unreachable servers-not-running",
@@ -64,9 +64,17 @@ NOT_FOLLOWED = {
 }
 
 
+def read_by_tests() -> set[str]:
+    """The codes that tests give to `advised` or `Case`."""
+    sources = (file.read_text(encoding="utf-8") for file in (ROOT / "tests").rglob("test_*.py"))
+    nodes = (node for source in sources if "tests.kit.hints" in source for node in ast.walk(ast.parse(source)))
+    calls = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) in ("advised", "Case"))
+    return {str(call.args[0].value) for call in calls if isinstance(call.args[0], ast.Constant)}
+
+
 def test_no_hint_with_a_command_is_forgotten() -> None:
     to_type = {hint.place for hint in hints() if TO_TYPE.search(hint.words)}
-    followed = {case.code for case in (QUICK | SLOW).values()} | set(" ".join(ELSEWHERE.values()).split())
+    followed = read_by_tests() | set(" ".join(ELSEWHERE.values()).split())
     excused = set(" ".join(NOT_FOLLOWED.values()).split())
     assert len(to_type) > 100
     assert to_type - followed == excused

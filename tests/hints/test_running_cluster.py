@@ -1,104 +1,22 @@
-"""A problem is made on real servers, its hint is typed as it was printed, and the problem is gone.
-
-`tests/unit/report/test_tried_hints.py` checks that no code with a command in its hint is forgotten.
-"""
+"""A problem is made on real servers, its hint is typed as it was printed, and the problem is gone."""
 
 from __future__ import annotations
 
-import os
-import re
-import signal
-import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
-from pathlib import Path
 
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.kit.environments import SHARDWRIGHT, logs_in
+from tests.kit.environments import logs_in
+from tests.kit.hints import DEPLOY, DRIFT, HERE, VERIFY, Case, Project
 from tests.kit.local_cluster import wait_for
 from tests.kit.ports import block
 
 pytestmark = pytest.mark.engine
 
-HERE = "inventories/cache"
-DEPLOY, VERIFY, DRIFT = (f"shardwright {verb} {HERE}" for verb in ("deploy", "verify", "drift"))
 BACKUP = f"shardwright backup create {HERE} --to backups"
 PYINFRA_DRIFT = f"pyinfra -y {HERE}/inventory.py deploy/drift.py"
-
-
-class Project:
-    """What `shardwright init` writes, deployed to this machine."""
-
-    def __init__(self, directory: Path, ports: range) -> None:
-        self.directory, self.ports = directory, ports
-        self.file = directory / HERE / "cluster.yml"
-        self.types("shardwright init cache")
-        self.good = re.sub(r"ports: \[.*?\]", f"ports: {[*ports]}", self.file.read_text())
-        self.noted: object = None
-
-    def types(self, line: str) -> subprocess.CompletedProcess[str]:
-        environ = {"PATH": f"{SHARDWRIGHT.parent}:/usr/bin:/bin", "HOME": str(self.directory), "LANG": "C.UTF-8"}
-        return subprocess.run(
-            ["bash", "-c", f"({line}) 2>&1"],
-            cwd=self.directory,
-            env=environ,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=240,
-            check=False,
-        )
-
-    def does(self, line: str) -> None:
-        done = self.types(line)
-        assert done.returncode == 0, f"{line}\n{done.stdout}"
-
-    def adds(self, lines: str) -> None:
-        self.file.write_text(f"{self.good}\n{lines}\n")
-
-    def servers(self, role: str = "") -> list[redis.Redis]:
-        every = [redis.Redis(port=port, decode_responses=True, socket_timeout=10) for port in self.ports]
-        return [server for server in every if not role or server.role()[0] == role]
-
-    def setting(self, name: str) -> set[str]:
-        return {server.config_get(name)[name] for server in self.servers()}
-
-    def client(self) -> redis.RedisCluster:
-        return redis.RedisCluster("127.0.0.1", self.ports[0], decode_responses=True)
-
-    def found(self, pattern: str) -> Path:
-        return next(self.directory.rglob(pattern))
-
-    def all_answer(self) -> bool:
-        try:
-            return all(logs_in("127.0.0.1", port, None) for port in self.ports)
-        except redis.ConnectionError:
-            return False
-
-    def end(self) -> None:
-        for entry in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if (entry / "cwd").readlink().is_relative_to(self.directory):
-                    os.kill(int(entry.name), signal.SIGKILL)
-
-
-@dataclass(frozen=True)
-class Case:
-    """After `harm`, `line` prints `code`. What its hint says from `begins` on is typed, then `then`; then all is `well`.
-
-    If the hint names an option, it is added to `line`. A command that only looks closer `leads_to` another code.
-    """
-
-    code: str
-    harm: Callable[[Project], object]
-    line: str
-    begins: str
-    well: Callable[[Project], object]
-    then: str = ""
-    leads_to: str = ""
 
 
 def nothing(_: Project) -> None:
@@ -303,22 +221,6 @@ def project(deployed: Project) -> Project:
     return deployed
 
 
-def advised(case: Case, printed: str) -> str:
-    """The command that the hint of the case's code gives. Two blanks or punctuation end it."""
-    of_drift = re.search(rf"(?m)^(?:live|person|deploy|restart) +(.*) \[{case.code}\]$", printed)
-    hint = of_drift or re.search(r"(?:hint|what to do): +(.*)", printed.partition(f"[{case.code}]")[2])
-    assert hint, printed
-    command = re.search(rf"(?<![^\s(]){re.escape(case.begins)}(?:'[^']*'|[^'])*?(?=  |[;,)]|$)", hint[1])
-    assert command, hint[1]
-    return f"{case.line} {command[0]}" if case.begins.startswith("--") else command[0]
-
-
 @pytest.mark.parametrize("name", [*QUICK, *(pytest.param(name, marks=pytest.mark.long) for name in SLOW)])
 def test_typing_the_hint_ends_the_problem(project: Project, name: str) -> None:
-    case = (QUICK | SLOW)[name]
-    case.harm(project)
-    done = project.types(advised(case, project.types(case.line).stdout))
-    assert f"[{case.leads_to}]" in done.stdout if case.leads_to else done.returncode == 0, f"{done.args}\n{done.stdout}"
-    if case.then:
-        project.does(case.then)
-    assert case.well(project)
+    (QUICK | SLOW)[name].follow(project)
