@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any, Literal, get_args
 
 import pytest
 from pydantic import BaseModel
@@ -98,9 +98,9 @@ def test_values_for_pods_are_rejected(name: str) -> None:
 class Hosts:
     """Ten servers that hold keys, the files of their hosts, and what earlier files named."""
 
-    def __init__(self) -> None:
+    def __init__(self, gossip: Literal["messages", "instant"] = "instant") -> None:
         topology = wanted({})
-        self.cluster = FakeCluster((*topology.nodes, *topology.spares), settings=lines(topology), gossip="instant")
+        self.cluster = FakeCluster((*topology.nodes, *topology.spares), settings=lines(topology), gossip=gossip)
         self.named: frozenset[str] = frozenset()
         self.deploy({})
         self.client = FakeClient(self.cluster)
@@ -168,11 +168,11 @@ def test_a_change_can_be_undone(name: str) -> None:
 
 @pytest.mark.parametrize("name", ways_back.OF_SERVERS)
 def test_a_change_that_was_killed_can_be_undone(name: str) -> None:
-    hosts = Hosts()
+    """The next deploy starts at once, while the servers still work on the last step."""
+    hosts = Hosts("messages")
     before = hosts.picture()
-    for effects in (1, 3, 8, 21):
+    for effects in (1, 3, 4, 8, 21):
         with suppress(Killed):
             hosts.deploy(ways_back.OF_SERVERS[name].steps[0], killed_after=effects)
-        hosts.cluster.clock.sleep(1)
         hosts.deploy({})
         assert hosts.picture() == before, f"killed after {effects} effects"

@@ -42,7 +42,7 @@ def migrate_atomically(
     """Carry out all steps. Returns the steps that failed, and why."""
     if not steps:
         return {}
-    if _await_running({step.node for step in steps}, transport, clock, progress):
+    if await_running({step.node for step in steps}, transport, clock, progress):
         return dict.fromkeys(steps, "slots were still moving since an earlier run; they have moved now")
     if not pace.limited:
         return _at_once(steps, transport, clock, progress)
@@ -140,7 +140,7 @@ def _await_ends(
     return failed
 
 
-def _await_running(nodes: Iterable[Seat], transport: Transport, clock: Clock, progress: Progress) -> bool:
+def await_running(nodes: Iterable[Seat], transport: Transport, clock: Clock, progress: Progress) -> bool:
     """Wait until no source is migrating slots. Returns whether any source was."""
     asked = {node: [_ASK] for node in nodes}
     began, met = clock.now(), False

@@ -15,6 +15,7 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.earlier_run import await_earlier_run
 from shardwright.modes.cluster.control.observe import read_state, refit
 from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
@@ -91,7 +92,10 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
             (``stale-plan``).
         ApplyError: a server refused a step, a wait timed out, or the rounds were used up (``does-not-converge``).
     """
-    topology, state = refit(topology, await_views(topology, context), context.transport)
+    first = await_views(topology, context)
+    if await_earlier_run(topology, first, context):
+        first = await_views(topology, context)
+    topology, state = refit(topology, first, context.transport)
     state = wait_for_forget_ban(topology, state, context)
     if saved_plan is not None:
         with_outdated = state if context.closing else outdated_by_view(topology, state)
@@ -99,6 +103,8 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     with_defaults, known = restart_needs(topology, state, context.supervisor, context.transport)
     if with_defaults.settings != topology.settings:
         topology, state = with_defaults, read_state(with_defaults, context.transport)
+    if still_settling(state) and not still_settling(first):  # a failover began between two looks
+        state = await_views(topology, context)
     if context.restarts:
         refuse_upgrade_path(state.views, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
