@@ -208,6 +208,18 @@ def test_ansible_deploys_users_with_tls_and_certificates_log_them_in(local: Loca
         assert (logged_in_as(), local.pids()) == ({user}, pids)
 
 
+@pytest.mark.long
+def test_ansible_deletes_the_key_after_it_has_switched_tls_off(local: Local) -> None:
+    local.write(local.spec("tls: {port_offset: 6, plain: true}").replace("bus_offset: 10", "bus_offset: 12"))
+    assert (first := local.run()).proved, first
+    assert [*local.base.rglob("*.pem")]
+    played = Played(local.directory, local.spec().replace("bus_offset: 10", "bus_offset: 12"))
+    assert (off := played.play()).code == 0, off
+    assert [*local.base.rglob("*.pem"), *local.base.rglob("*.crt")] == []
+    assert {cli(local, port, "CONFIG", "GET", "tls-port").split()[1] for port in local.ports} == {"0"}
+    assert (again := played.play()).changed_nothing, again
+
+
 def test_a_new_ca_replaces_the_old_one_under_a_client(local: Local) -> None:
     """After it, the old one is worth nothing."""
     tls = local.directory / "tls"

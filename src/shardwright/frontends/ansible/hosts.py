@@ -26,12 +26,13 @@ from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.frontends.ansible.host_results import seats_by_name
 from shardwright.frontends.ansible.remote_script import Remote, Run
 from shardwright.frontends.ansible.results import Result
-from shardwright.model.run import Command
+from shardwright.model.run import Command, Verdict
 from shardwright.platforms.hosts import batch_limits, restarts
 from shardwright.platforms.hosts.actions import ReloadManager
 from shardwright.platforms.hosts.blueprint import File
 from shardwright.platforms.hosts.changes import Change, Stage
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
+from shardwright.platforms.hosts.removal import unused_certificates
 from shardwright.spec.model import HostSpec
 
 STAGES: Mapping[str, Stage] = {stage.name.lower(): stage for stage in Stage}
@@ -144,6 +145,7 @@ def look(
         "unkept": [i.name for i in blueprint.servers if not state.nodes_of(i.endpoint.port).same],
         "rewritten": [i.name for i in check_passwords.servers_with_new_config(blueprint, state)],
         "deferred": list(found.deferred),
+        "unused": [change.text for change in unused_certificates(blueprint, state)],
         "clock": list(task.inspection.clock),
         "notes": [[code, text] for text, code in task.inspection.warnings.items()],
         "warnings": [f"{host}: {text} [{code}]" for text, code in task.inspection.warnings.items()],
@@ -205,6 +207,8 @@ def keep(
 ) -> Result:
     """Updates the copies of nodes.conf on a host, if the cluster has changed or the copies are outdated.
 
+    Also removes certificates that are no longer used. A play that leaves hosts out does not switch TLS off, and keeps them.
+
     Args:
         spec: path of cluster.yml.
         host: its name there.
@@ -216,14 +220,18 @@ def keep(
         ShardwrightError: the host can't be inspected, or copying failed.
     """
     ids, changed = formed.get("nodes", {}), bool(formed.get("changed"))
-    if not ids or (looked and not changed and looked.get("unkept") == []):
+    whole = formed.get("verdict") == Verdict.PROVED and all(f["code"] != "host-left-out" for f in formed["findings"])
+    stale = bool(ids) and not (looked and not changed and looked.get("unkept") == [])
+    if not stale and not (whole and (not looked or looked.get("unused"))):
         return {"changed": False, "host": host, "done": []}
     loaded = environment.load(Path(spec).resolve())
     task = _Task(loaded, host, run)
     task.look()
     known = seats_by_name(loaded.servers)
     who = {known[name]: str(node) for name, node in ids.items() if name in known}
-    found = nodes_conf_copies.copy_changes(*task.inspection.blueprint_and_state, who, changed=changed)
+    seen = task.inspection.blueprint_and_state
+    copies = nodes_conf_copies.copy_changes(*seen, who, changed=changed) if stale else ()
+    found = (*copies, *(unused_certificates(*seen) if whole else ()))
     done = task.bring(found, 0) if found else []
     return {"changed": bool(done), "host": host, "done": done}
 

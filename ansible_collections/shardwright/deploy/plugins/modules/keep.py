@@ -12,6 +12,7 @@ author: The shardwright authors (@shardwright)
 description:
   - The file nodes.conf holds the identity of a node. After the cluster is proved, this module copies it beside the
     configuration. If the file is lost, M(shardwright.deploy.bring) restores it.
+  - After TLS is switched off on all hosts, this module also deletes the key and the certificates from them.
 options:
   formed:
     description: Result of M(shardwright.deploy.form) in this play. If the cluster is not proved, nothing is copied.
