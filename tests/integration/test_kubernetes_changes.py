@@ -198,7 +198,7 @@ def test_redis_7_becomes_valkey_under_a_writer_and_can_not_come_back(environment
         deploy(pods, *older)
         assert {client.info()["redis_version"][:4] for client in pods.clients()} == {"7.0."}
         with losing_no_write(pods) as failed:
-            deploy(pods)
+            deploy(pods, allow="switches-to-valkey")
         assert ({client.info()["server_name"] for client in pods.clients()}, failed) == ({"valkey"}, [])
         before = pods.written()
         pods.write(ZONES, *older)

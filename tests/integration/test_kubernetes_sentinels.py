@@ -270,7 +270,7 @@ def test_redis_7_hands_over_with_a_pause_and_becomes_valkey(empty: SentinelPods)
     hands_over(empty)
     empty.pods.write(MODE, lines(EXPORTERS.splitlines()[0]))
     with no_write_lost(empty.client):
-        empty.deploy()
+        empty.deploy("--data", "allow=switches-to-valkey")
     assert {empty.at(name, port).info()["server_name"] for name in empty.names for port in (6379, 26379)} == {"valkey"}
     assert "Secret cache-sidecars" not in empty.pods.written()
 

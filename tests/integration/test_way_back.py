@@ -30,7 +30,7 @@ from shardwright.spec.sidecars import EXPORTER, HAPROXY
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
 KEYS = {f"key-{n}": str(n) for n in range(50)}
-ALLOWED = ("--data", "allow=shortens-durability,disconnects-clients")
+ALLOWED = ("--data", "allow=shortens-durability,disconnects-clients,switches-to-valkey")
 FILES = r"""find {places} \( -path '*/data/*/*/*' -o -path '/var/lib/*/*/*/*' -o -name '*.log' -o -name '*.nodes.conf' \
     -o -name '*.named' -o -name server.pid -o -name life -o -name config.sha256 \) -prune -o \
     -printf '%p %y %m %u %g %l\n' -type f -exec sha256sum {{}} + 2>/dev/null"""

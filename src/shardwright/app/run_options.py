@@ -42,6 +42,7 @@ CONSENTS = frozenset(
         "skips-damaged-shards",
         "starts-second-cluster",
         "stops-servers",
+        "switches-to-valkey",
         "takes-over-fields",
     }
 )

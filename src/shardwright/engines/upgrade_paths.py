@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from shardwright.engines.version import Version, VersionRange
+from shardwright.model.plan import Hazard
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +108,14 @@ def blocked(product: str, version: Version, target: str, wanted: Version | Versi
         if (rule.product, rule.target) == (product, target) and rule.old(version.series) and rule.new(series):
             return rule.blocked
     return None
+
+
+def product_switch(server: str, product: str, target: str) -> tuple[Hazard, ...]:
+    """The hazard if `server` runs Redis and would become Valkey; empty otherwise."""
+    if (product, target) != ("redis", "valkey"):
+        return ()
+    text = f"{server} runs Redis and would become Valkey. There is no way back: Redis can't read Valkey's files"
+    return (Hazard("switches-to-valkey", server, text),)
 
 
 def _newest(wanted: Version | VersionRange) -> tuple[int, int] | None:

@@ -223,7 +223,8 @@ def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> 
     [
         ("valkey/valkey:9.1.2", "valkey/valkey:8.1-alpine", "downgrades"),
         ("redis:7.4", "valkey/valkey:9.1", "upgrade-path"),
-        ("redis:7.0", "valkey/valkey:9.1", ""),
+        ("redis:7.0", "valkey/valkey:9.1", "allow=switches-to-valkey"),
+        ("redis:7.0", "redis:7.2", ""),
         ("valkey:8.1 valkey:9.1", "valkey:8.1", ""),
         ("valkey:9.1", "valkey:9", ""),
         ("valkey:9.1", "ours/valkey:1.0", ""),
@@ -232,7 +233,9 @@ def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> 
 def test_an_image_that_could_not_read_the_data_is_refused(running: str, wanted: str, code: str) -> None:
     pods = [PodState("pod", "1", "shard-1", "n1", True, False, "", image) for image in running.split()]
     with pytest.raises(ShardwrightError, match=code) if code else nullcontext():
-        refuse_image_change(pods, wanted)
+        refuse_image_change(pods, wanted, ())
+    if "allow" in code:
+        refuse_image_change(pods, wanted, ("switches-to-valkey",))
 
 
 def test_running_pods_keep_their_ca_also_if_cluster_yml_names_another_secret() -> None:

@@ -15,8 +15,10 @@ from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 
 from shardwright.engines import Blocked, Version, VersionRange, blocked, identify_binary
+from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import ObservationError, PlanError, ShardwrightError, SpecError
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint import Blueprint, BundleSource, Instance
 from shardwright.platforms.hosts.changes import engine_fits
 from shardwright.platforms.hosts.host_questions import parent
@@ -250,6 +252,14 @@ def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
             runs = f"{process.binary} ({product} {version or 'of an unknown version'})"
             text = f"{who}: {instance.name} runs {runs}, wanted {target} {wanted}: {reason.reason}"
             yield PlanError(reason.code, text, hint=f"put engine in cluster.yml back; {reason.way}")
+
+
+def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
+    """A hazard for each running server that would become another product."""
+    for instance in blueprint.servers:
+        process = state.process(server_process(instance, state, blueprint.manager))
+        if process is not None and is_running(instance, state, blueprint.manager):
+            yield from product_switch(instance.name, _running_engine(process)[0], blueprint.engine.product)
 
 
 def _running_engine(process: ProcessState) -> tuple[str, Version | None]:

@@ -7,20 +7,22 @@ that restarts with such an image shows whether it works.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from shardwright.engines import Version, blocked
+from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import PlanError
+from shardwright.model.consent import missing_consent
 from shardwright.platforms.kubernetes.pods import PodState
 
 _NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
 
 
-def refuse_image_change(pods: Iterable[PodState], image: str) -> None:
+def refuse_image_change(pods: Iterable[PodState], image: str, allowed: Collection[str]) -> None:
     """Check that `image` can replace those of the running pods. An upgrade that is not finished may be rolled back.
 
     Raises:
-        PlanError: ``downgrades`` or ``upgrade-path``.
+        PlanError: ``downgrades``, ``upgrade-path`` or ``hazard-not-allowed``.
     """
     new, running = _NAMED.search(image), {pod.image for pod in pods if pod.running}
     if new is None or image in running:
@@ -29,3 +31,5 @@ def refuse_image_change(pods: Iterable[PodState], image: str) -> None:
         if reason := blocked(old[1], Version.parse(old[2]), new[1], Version.parse(new[2])):
             text = f"the pods run {old.string}, and cluster.yml asks for {image}: {reason.reason}"
             raise PlanError(reason.code, text, hint=reason.way.replace("engine.version", "kubernetes.image"))
+        if error := missing_consent(product_switch(f"the image {old.string}", old[1], new[1]), allowed, "the change"):
+            raise error

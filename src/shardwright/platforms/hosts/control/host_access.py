@@ -21,6 +21,7 @@ from shardwright.platforms.hosts.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.host_findings import HostSummary
 from shardwright.platforms.hosts.host_warnings import host_warnings
 from shardwright.platforms.hosts.parse_host_state import parse
+from shardwright.platforms.hosts.refused_changes import product_switches
 from shardwright.platforms.hosts.script_errors import change_error, subject
 from shardwright.platforms.hosts.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.state import HostState
@@ -140,6 +141,7 @@ class HostAccess:
         found = (
             missing_consent(data, allowed, f"{who}: starting its servers"),
             missing_consent(tuple(interrupted_proxies(*seen)), allowed, f"{who}: changing its proxies"),
+            missing_consent(tuple(product_switches(*seen)), allowed, f"{who}: changing its engine"),
         )
         return tuple(error for error in found if error is not None)
 

@@ -291,7 +291,7 @@ class KubernetesPlatform:
         claims = read_claims(self.api, self.spec)
         refuse_other_mode(self.spec, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
-        refuse_image_change(pods.values(), pods_of(self.spec).image)
+        refuse_image_change(pods.values(), pods_of(self.spec).image, self.allowed)
         self._volumes = ()
         if not claims:
             self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed)
