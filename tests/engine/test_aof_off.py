@@ -46,8 +46,8 @@ def test_all_keys_survive_a_crash_right_after(tmp_path: Path) -> None:
 def test_nothing_on_a_disk_is_lost_when_all_are_killed_while_it_is_switched_off_and_on(tmp_path: Path) -> None:
     """Under a writer. The deploy dies, too: after the first server, and when all are switched and the files are not."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
-        for wanted, steps in ((SAVED, (1, 6)), (EVERYSEC, (6,))):
-            for switched in steps:
+        for wanted in (SAVED, EVERYSEC):
+            for switched in (1, 6):
                 with made.written_to() as confirm:
                     with pytest.raises(Killed):
                         made.switch(wanted, killed_at=switched)

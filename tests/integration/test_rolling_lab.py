@@ -35,6 +35,9 @@ def test_redis_becomes_valkey_under_a_writer(lab: Lab, tmp_path: Path) -> None:
     assert all("Redis server v=7.0." in program(host) for host in cluster.hosts)
     who = identities(cluster)
     cluster.write(cluster.spec(ENGINES["valkey"][0]))
+    planned = cluster.shardwright("plan", ".").out
+    assert all(words in planned for words in ("install valkey-server", "with the new program", "switches-to-valkey"))
+    assert "hazard-not-allowed" not in str(cluster.run("verify"))
     refused = cluster.run()
     assert refused.code == 4, refused
     assert [host.exec(["dpkg", "-s", "valkey-tools"], check=False).returncode for host in cluster.hosts] == [1] * 6

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.app import check_passwords, nodes_conf_copies
+from shardwright.app.run_options import CONSENTS
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
+from shardwright.model.run import Command
 from shardwright.platforms.hosts.actions import StartInstances
 from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
 from shardwright.platforms.hosts.changes import Change
@@ -27,7 +29,8 @@ def inspect_host(session: Session, access: HostAccess, inspection: HostInspectio
         ObservationError: the host can't be looked at.
     """
     access.look(inspection)
-    if errors := access.refusals(inspection, session.options.allow):
+    allowed = CONSENTS if session.command is Command.VERIFY else session.options.allow  # verify changes nothing
+    if errors := access.refusals(inspection, allowed):
         return errors
     access.judge(inspection)
     security = session.environment.spec.security

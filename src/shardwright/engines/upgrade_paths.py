@@ -111,10 +111,10 @@ def blocked(product: str, version: Version, target: str, wanted: Version | Versi
 
 
 def product_switch(server: str, product: str, target: str) -> tuple[Hazard, ...]:
-    """The hazard if `server` runs Redis and would become Valkey; empty otherwise."""
+    """The hazard if `server` is Redis and would become Valkey; empty otherwise."""
     if (product, target) != ("redis", "valkey"):
         return ()
-    text = f"{server} runs Redis and would become Valkey. There is no way back: Redis can't read Valkey's files"
+    text = f"{server} would change from Redis to Valkey. There is no way back: Redis can't read Valkey's files"
     return (Hazard("switches-to-valkey", server, text),)
 
 

@@ -73,13 +73,13 @@ def _error_json(error: ShardwrightError) -> dict[str, str]:
 def _said(forecast: PlaceForecast, full: bool) -> list[str]:
     if forecast.unseen is not None:
         return [f"could not be checked: {line}" for line in str(forecast.unseen).splitlines()[:1]]
-    if forecast.refusals:
-        return ["a deploy would refuse this host:", *(x for e in forecast.refusals for x in str(e).splitlines())]
+    reasons = [line for error in forecast.refusals for line in str(error).splitlines()]
+    refused = ["a deploy would refuse this host:", *reasons] if reasons else []
     if not forecast.changes:
-        return ["nothing to do"]
+        return refused or ["nothing to do"]
     more = len(forecast.changes) - SHOWN
     listed = forecast.changes if full or more <= 1 else (*forecast.changes[:SHOWN], f"and {more} more (--full)")
-    return [*(f"- {text}" for text in listed), *(f"warning: {text}" for text in forecast.warnings)]
+    return [*(f"- {text}" for text in listed), *(f"warning: {text}" for text in forecast.warnings), *refused]
 
 
 def _row(placed: PlacedServer) -> tuple[str, ...]:

@@ -101,7 +101,7 @@ def _databases(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
 
 
 def _replicas(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
-    wanted = int(settings.get("min-replicas-to-write", "0"))
+    wanted = 0 if settings.get("min-replicas-max-lag") == "0" else int(settings.get("min-replicas-to-write", "0"))
     if load.replicas is not None and load.replicas < wanted:
         why = f"has {load.replicas} online"
         yield Harm("refuses-writes", wanted - load.replicas, "primaries with fewer replicas refuse writes", why)

@@ -48,6 +48,7 @@ def test_hosts_have_their_groups_and_what_ssh_needs(cluster: str) -> None:
     assert one["shardwright_spec"] == cluster
     words = shlex.split(one["ansible_ssh_common_args"])
     assert "StrictHostKeyChecking=yes" in words
+    assert "StrictHostKeyChecking=accept-new" in shlex.split(three["ansible_ssh_common_args"])
     assert "UserKnownHostsFile=/keys/known_hosts" in words
     assert two["ansible_host"] == "b1.mgmt"
     assert three["ansible_port"] == 2222

@@ -11,6 +11,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.platforms.hosts import preflight
 from shardwright.platforms.hosts.blueprint import Blueprint, BundleSource, Mount
 from shardwright.platforms.hosts.parse_host_state import parse
+from shardwright.platforms.hosts.refused_changes import product_switches
 from shardwright.platforms.hosts.state import DataState, HostState, MountState
 
 BUNDLE = BundleSource("a.tar", "0" * 64, "/opt/shardwright/valkey-9", "/opt/shardwright/captured/current", "")
@@ -230,3 +231,15 @@ def test_a_mount_over_data(environment: Environment, blueprint: Blueprint, runni
 def test_a_mount_on_a_bare_host(environment: Environment, blueprint: Blueprint, bare: HostState) -> None:
     wanted = replace(blueprint, mounts=(Mount("nas:/x", "/var/lib/shardwright", "nfs", "rw"),))
     assert refused(environment, wanted, bare) == ()
+
+
+def test_the_data_of_a_stopped_redis_is_not_given_to_valkey_without_consent(
+    blueprint: Blueprint, running: HostState
+) -> None:
+    data = replace(running.data_of("h1:6379"), mark="ours", written="REDIS0010  redis-ver 7.0.15  redis-bits")
+    stopped = replace(running, units=(), processes=(), listeners=(), data=(("h1:6379", data),))
+    valkey = with_server(blueprint, "valkey", "/usr/bin/valkey-server")
+    assert [hazard.code for hazard in product_switches(valkey, replace(stopped, engine=""))] == ["switches-to-valkey"]
+    assert [*product_switches(blueprint, replace(stopped, engine=""))] == []
+    switched = replace(valkey, engine=replace(valkey.engine, versions="any"))
+    assert [*product_switches(switched, replace(stopped, engine=VALKEY_8))] == [], "its snapshot is only old"

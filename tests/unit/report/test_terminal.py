@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import re
 import threading
 from dataclasses import replace
@@ -35,6 +36,21 @@ def test_the_verdict_is_the_last_line_and_there_is_no_escape_sequence_in_a_log()
     text = shown(samples.healthy(), samples.run())
     assert text.splitlines()[-1] == "proved: 3 shards, 6 nodes, 16,384 of 16,384 slots served (2.9 s)"
     assert "\x1b" not in text
+
+
+@pytest.mark.parametrize(("no_color", "coloured"), [("", True), ("1", False)])
+def test_no_color_switches_colours_off_on_a_terminal(
+    monkeypatch: pytest.MonkeyPatch, no_color: str, coloured: bool
+) -> None:
+    monkeypatch.setenv("NO_COLOR", no_color)
+    monkeypatch.setenv("TERM", "xterm")
+    screen, terminal = os.openpty()
+    with open(terminal, "w", encoding="utf-8") as stream, open(screen, "rb", buffering=0) as seen:
+        report_table(samples.healthy(), samples.run(), console_on(stream))
+        text = b""
+        while b"slots served" not in text:
+            text += seen.read(4096)
+    assert bool(re.search(rb"\x1b\[(\d+;)*3\d[;m]", text)) == coloured
 
 
 def test_hostile_names_do_not_reach_the_terminal_as_orders() -> None:

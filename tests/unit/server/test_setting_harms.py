@@ -74,6 +74,13 @@ def test_what_a_server_suffers_already_is_no_new_harm() -> None:
     assert harms({"save": ""}, appendonly="no") == {"shortens-durability": 0}
 
 
+def test_a_lag_of_zero_switches_the_need_for_replicas_off() -> None:
+    assert not harms({"min-replicas-to-write": "2"}, min_replicas_max_lag="0")
+    assert harms({"min-replicas-max-lag": "10"}, min_replicas_max_lag="0", min_replicas_to_write="2") == {
+        "refuses-writes": 0
+    }
+
+
 def test_an_empty_server_and_a_replica_lose_nothing() -> None:
     empty = replace(LOAD, databases={}, expiring=0)
     assert not harms({"appendonly": "no", "cluster-databases": "1"}, empty)

@@ -15,6 +15,7 @@
     - name: Look at the hosts
       shardwright.deploy.look:
         spec: "{{ shardwright_spec }}"
+        stages: []
       register: host_looked
 
     - name: Verify the cluster

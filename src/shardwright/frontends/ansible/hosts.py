@@ -20,7 +20,7 @@ from shardwright.app.configure_host import apply_changes as bringing
 from shardwright.app.configure_host import inspect_host
 from shardwright.app.environment import Environment
 from shardwright.app.hosts_over_ssh import hosts_platform
-from shardwright.app.run_options import read_consents
+from shardwright.app.run_options import CONSENTS, read_consents
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.frontends.ansible.host_results import seats_by_name
@@ -121,6 +121,7 @@ def look(
         host: its name there.
         run: runs commands on the host.
         stages: stages that will follow. If that is only `mounts` and cluster.yml has none, the host is not contacted.
+            If none follows, no hazard needs consent.
         allow: names of allowed hazards.
         lock: takes the cluster's lock during the inspection; unused if the host is not contacted.
 
@@ -133,7 +134,7 @@ def look(
     loaded = environment.load(Path(spec).resolve())
     if set(stages) == {"mounts"} and not loaded.spec.mounts:
         return {"changed": False, "host": host, "wanted": {}}
-    task = _Task(loaded, host, run, read_consents(allow))
+    task = _Task(loaded, host, run, read_consents(allow) if stages else tuple(CONSENTS))
     with lock or nullcontext():
         task.look()
     (blueprint, state), found = task.inspection.blueprint_and_state, task.inspection.wanted()

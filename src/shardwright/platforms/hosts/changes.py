@@ -158,6 +158,8 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             if state.upgrades:
                 others = ", ".join(f"{name} {old} to {new}" for name, old, new in state.upgrades)
                 text += f", which upgrades {others}"
+            elif engine.source.suite and not state.coming:
+                text += " (this may upgrade other packages; to see which, run apt-get update there first)"
             yield Change(Stage.ENGINE, text, InstallPackages(wanted, engine.source.suite))
     elif state.bundle_current not in _names(engine.source.target) or not engine_fits(blueprint, state):
         yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())

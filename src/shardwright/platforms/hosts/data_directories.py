@@ -18,7 +18,6 @@ from shardwright.platforms.hosts.running_instances import is_running, server_pro
 from shardwright.platforms.hosts.state import HostState, ProcessState
 from shardwright.server.limits import COPY_FIRST
 
-_WRITER = re.compile(r"\b(redis|valkey)-ver\W+([0-9][0-9.]*)")
 DELETED = " (deleted)"
 """What Linux appends to the path of a deleted file or directory that is still in use."""
 _SERVER = re.compile(r"(redis|valkey|keydb)-(server|check-rdb|check-aof)")
@@ -35,8 +34,7 @@ def foreign_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
         data = state.data_of(instance.name)
         if data.mark or not data.held or instance.endpoint.port in state.adopted:
             continue
-        writer = _WRITER.search(data.written)
-        by = f", written by {writer[1]} {writer[2]}" if writer else ""
+        by = f", written by {' '.join(data.writer)}" if all(data.writer) else ""
         text = (
             f"{instance.data} holds {', '.join(data.held)}{by}, and no server of {blueprint.cluster} has ever run there: "
             f"{instance.name} would open that data and write over it; move it away, or keep a copy"

@@ -255,11 +255,18 @@ def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
 
 
 def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
-    """A hazard for each running server that would become another product."""
+    """A hazard for each server that would become another product.
+
+    For a stopped server, its snapshot tells. But that may be older than a switch, so it counts only if the server is
+    about to get a new program or its first configuration.
+    """
     for instance in blueprint.servers:
         process = state.process(server_process(instance, state, blueprint.manager))
+        data = state.data_of(instance.name)
         if process is not None and is_running(instance, state, blueprint.manager):
             yield from product_switch(instance.name, _running_engine(process)[0], blueprint.engine.product)
+        elif data.mark and (not engine_fits(blueprint, state) or state.path(instance.config).kind != "file"):
+            yield from product_switch(instance.name, data.writer[0], blueprint.engine.product)
 
 
 def _running_engine(process: ProcessState) -> tuple[str, Version | None]:

@@ -5,6 +5,7 @@ Pure. It doesn't depend on pyinfra or on the blueprint.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from shardwright.spec.model import ServiceManager
@@ -67,7 +68,7 @@ class DataState:
 
     `real` is the path of the directory without symbolic links; it is empty if there is no directory.
     `mark` is the text with which the guard marked the directory for one server.
-    `written` is the start of the snapshot as text, if the directory has no mark.
+    `written` is the start of the snapshot as text, if the server does not run.
     """
 
     rdb: int | None = None
@@ -77,6 +78,12 @@ class DataState:
     aof_file: int | None = None
     mark: str = ""
     written: str = ""
+
+    @property
+    def writer(self) -> tuple[str, str]:
+        """The product and the version that wrote the snapshot; both are empty if they are not known."""
+        found = re.search(r"\b(redis|valkey)-ver\W+([0-9][0-9.]*)", self.written)
+        return (found[1], found[2]) if found else ("", "")
 
     @property
     def held(self) -> tuple[str, ...]:

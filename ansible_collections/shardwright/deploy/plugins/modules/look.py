@@ -17,7 +17,7 @@ description:
 options:
   stages:
     description:
-      - What later tasks will configure.
+      - What later tasks will configure. If they configure nothing, no hazard needs your consent.
   allow:
     description: Hazards that you allow, here and later in the play.
   lock:

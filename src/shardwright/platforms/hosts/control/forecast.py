@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.placement import PlaceForecast
+from shardwright.platforms.hosts import preflight
 from shardwright.platforms.hosts.changes import awaits_program
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.parallel import run_parallel
@@ -19,7 +20,7 @@ def forecast(access: HostAccess) -> tuple[PlaceForecast, ...]:
             access.look(inspection)
         except ShardwrightError as error:
             return PlaceForecast(host.name, unseen=error)
-        if refusals := access.refusals(inspection, ()):
+        if refusals := preflight.refusals(access.spec, host, *inspection.blueprint_and_state):
             return PlaceForecast(host.name, refusals=refusals)
         access.judge(inspection)
         warnings = tuple(f"{text} [{code}]" for text, code in inspection.warnings.items())
@@ -27,6 +28,6 @@ def forecast(access: HostAccess) -> tuple[PlaceForecast, ...]:
         if waiting := awaits_program(*inspection.blueprint_and_state):
             restart = f"restart {', '.join(waiting)} with the new program at the end, one host at a time"
             changes.insert(0, restart)  # first, because it affects clients and long lists are truncated
-        return PlaceForecast(host.name, tuple(changes), warnings=warnings)
+        return PlaceForecast(host.name, tuple(changes), access.missing_consents(inspection, ()), warnings=warnings)
 
     return tuple(run_parallel(look, access.spec.hosts))

@@ -175,8 +175,12 @@ one_instance() { # name|config|data|started|pidfile
   fi
   say data "$name" "$(cd "$data" 2>/dev/null && pwd -P)"
   [ ! -d "$data" ] || stat -c "size$tab$name$tab%n$tab%s" -- "$data/dump.rdb" "$data/nodes.conf" "$data/appendonly.aof"
-  if read_first "$data/.shardwright-node"; then say mark "$name" "$first"
-  elif [ -s "$data/dump.rdb" ]; then say written "$name" "$(head -c 99 "$data/dump.rdb" | tr -c '[:print:]' ' ')"; fi
+  if read_first "$data/.shardwright-node"; then say mark "$name" "$first"; fi
+  if ! read_first "$pidfile" || [ ! -d "/proc/$first" ]; then
+    for snapshot in "$data/dump.rdb" "$data"/appendonlydir/*.base.rdb; do
+      [ -s "$snapshot" ] && say written "$name" "$(head -c 99 "$snapshot" | tr -c '[:print:]' ' ')" && break
+    done
+  fi
   for manifest in "$data"/appendonlydir/*.manifest; do
     [ ! -s "$manifest" ] || say manifest "$name"
   done
