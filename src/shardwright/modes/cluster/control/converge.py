@@ -97,14 +97,13 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
         first = await_views(topology, context)
     topology, state = refit(topology, first, context.transport)
     state = wait_for_forget_ban(topology, state, context)
-    if saved_plan is not None:
-        with_outdated = state if context.closing else outdated_by_view(topology, state)
-        refuse_stale_plan(saved_plan, basis(topology, state), plan(topology, with_outdated))
+    _refuse_stale(saved_plan, topology, state, context)
     with_defaults, known = restart_needs(topology, state, context.supervisor, context.transport)
     if with_defaults.settings != topology.settings:
         topology, state = with_defaults, read_state(with_defaults, context.transport)
     if still_settling(state) and not still_settling(first):  # a failover began between two looks
-        state = await_views(topology, context)
+        topology, state = refit(topology, await_views(topology, context), context.transport)
+        _refuse_stale(saved_plan, topology, state, context)
     if context.restarts:
         refuse_upgrade_path(state.views, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
@@ -118,6 +117,12 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
         error.done = context.record.words
         raise
     return outcome
+
+
+def _refuse_stale(saved_plan: SavedPlan | None, topology: Topology, state: ClusterState, context: RunContext) -> None:
+    if saved_plan is not None:
+        with_outdated = state if context.closing else outdated_by_view(topology, state)
+        refuse_stale_plan(saved_plan, basis(topology, state), plan(topology, with_outdated))
 
 
 def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunContext) -> None:
