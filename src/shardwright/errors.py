@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 NAMED_CHANGES = 3
 """How many of the changes made before an error its text lists."""
@@ -107,6 +107,11 @@ class SpecError(ShardwrightError):
         code = self.problems[0].code if count == 1 else "spec-invalid"
         noun = "mistake" if count == 1 else "mistakes"
         super().__init__(code, f"{file}: {count} {noun}")
+
+    def reword(self, wording: Callable[[str], str]) -> None:
+        """Apply `wording` to the hint of each problem, too."""
+        super().reword(wording)
+        self.problems = tuple(replace(problem, hint=wording(problem.hint)) for problem in self.problems)
 
     def __str__(self) -> str:
         lines = ["; ".join([self.message, *self.changes_lines])]

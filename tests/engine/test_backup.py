@@ -22,6 +22,7 @@ import redis
 from click.testing import Result
 from tests.kit.backups import PASSWORD, Site, backed_up, engine, fill_in, killed, program, run
 from tests.kit.clusters import client, eventually, fail_over, lab
+from tests.kit.hints import advised
 from tests.kit.ports import block
 from tests.kit.releases import release_or_skip
 from tests.kit.servers import Servers, bundled_binary
@@ -358,9 +359,10 @@ def test_a_set_is_encrypted_and_signed_in_standard_formats(site: Site, other: Si
     secrets = (b"#!lua", b"127.0.0.1", hashlib.sha256(PASSWORD.encode()).hexdigest().encode())
     assert [file for file in folder.iterdir() if any(secret in file.read_bytes() for secret in secrets)] == []
     assert program("age", "-d", "-i", identity, folder / "shard-1.rdb.age").startswith(b"VALKEY")
-    assert_refused(restored(other, folder), "[backup-encrypted]")
+    assert_refused(refused := restored(other, folder), "[backup-encrypted]")
     assert_refused(restored(other, folder, "--identity", str(key)), "no identity matched")
-    keys = ("--identity", str(identity), "--signers", str(signers))
+    option = advised("backup-encrypted", refused.stderr, "--identity").replace("FILE", str(identity))
+    keys = (*option.split(), "--signers", str(signers))
     done = restored(other, folder, *keys)
     assert (done.exit_code, other.clients().get("k1")) == (0, b"v1"), done.output
     (folder / "manifest.json").write_text((folder / "manifest.json").read_text().replace("source", "forged"))
@@ -434,12 +436,12 @@ def test_a_backup_is_resumed_after_a_full_disk(other: Site, tmp_path: Path) -> N
     try:
         other.clients().set("a", random.Random(1).randbytes(500_000))  # in the last shard
         words = ("backup", str(other.directory), "--to", str(tmp_path), *engine())
-        assert_refused(run(*words), "No space left on device")
+        assert_refused(refused := run(*words), "No space left on device")
         (folder,) = tmp_path.iterdir()
         assert "incomplete" in run("backup", "list", str(tmp_path)).stdout
         forks = [primary.info("stats")["sync_full"] for primary in other.primaries()]
         program("mount", "-o", "remount,size=2m", tmp_path)
-        done = run(*words, "--resume")
+        done = run(*words, advised("backup-not-written", refused.stderr, "--resume"))
         assert done.exit_code == 0, done.output
         assert sum(primary.info("stats")["sync_full"] for primary in other.primaries()) == sum(forks) + 1
         assert "good: 5 shards, 1 key" in run("backup", "check", str(folder), *engine()).stdout
@@ -524,7 +526,8 @@ def test_an_older_engine_gets_its_backup_back_by_its_own_server(tmp_path: Path) 
         refused = run(*words)
         assert (refused.exit_code, "[restore-engine-older]" in refused.stderr) == (4, True), refused.output
         assert [one.dbsize() + len(one.function_list()) for one in new.primaries()] == [0] * 3
-        done = run(*words, "--server", str(redis_7))
+        option = advised("restore-engine-older", refused.stderr, "--server").replace("FILE", str(redis_7))
+        done = run(*words, *option.split())
         assert done.exit_code == 0, done.output
         assert_same(old, new)
 

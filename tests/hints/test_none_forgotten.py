@@ -34,21 +34,6 @@ NOT_FOLLOWED = {
         drill-not-survivable epoch-shared link-down replica-out-of-sync replication-password restore-failed
         sentinels-unsettled slots-uneven snapshot-not-sent storage-not-timed storage-slow storage-unfit views-differ
         wait-timed-out""",
-    "it names an option, and only the user knows the value or whether to leave it out": """
-        adopt-member-silent adopt-no-view ansible-group-unknown ansible-missing backup-encrypted backup-not-scheduled
-        backup-not-written backup-remote-unknown backups-unreadable consent-unknown drill-host-left-out
-        drill-kind-unknown host-left-out host-malformed image-no-busybox image-no-library keep-invalid
-        ledger-unreadable limit-matches-nothing not-restored option-refused password-refused plan-damaged plan-foreign
-        plan-not-writable plan-unreadable primary-doubted primary-single primary-unclear pyinfra-group-unknown
-        render-unwritable reports-not-writable restore-engine-older seconds-unreadable setting-left-out
-        snapshot-refused spec-empty user-unknown""",
-    "the option is one of another program": """
-        adopt-not-whole adopt-replicas-uneven adopt-too-few-shards ansible-inventory-failed data-damaged
-        distribution-service-running engine-unrecognised engine-version open-files-low""",
-    "it builds a bundle, which needs a Debian archive": """
-        bundle-arch bundle-download bundle-incomplete bundle-manifest bundle-missing bundle-no-keyring
-        bundle-no-mirror bundle-no-suite bundle-no-version bundle-not-included bundle-other-product
-        bundle-release-expired bundle-unsigned bundle-version bundles-unlike engine-without-tls setting-refused-by-build""",
     "it is a hint for Kubernetes": """
         adopt-pods adopted-pods-missing drift-node drift-object drift-restart hosts-only node-no-containerd object-of-another
         pod-down pods-missing service-missing volume-of-another""",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pty
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -12,22 +13,35 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.environments import ROOT
+from tests.kit.hints import advised
+from tests.kit.lab import Lab
 from tests.kit.ports import block
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]  # pip fetches all dependencies
+PASSWORD = "correct horse battery staple, and more"
 PYINFRA = """
 caches = [(f"c{n}", {"ssh_hostname": f"10.0.0.{n}", "ssh_user": "ops", "zone": "abc"[n % 3]}) for n in range(1, 7)]
 others = ["10.9.9.9"]
 """
 """An inventory that somebody has already."""
+ANSIBLE = """
+[caches]
+{rows}
+[caches:vars]
+ansible_user={user}
+ansible_ssh_private_key_file=deploy.key
+ansible_become=true
+
+[others]
+db.example.org
+"""
 
 
 class Newcomer:
     """Somebody who has installed the wheel, and types commands in a folder."""
 
     def __init__(self, home: Path) -> None:
-        self.home, self.folder = home, home / "project"
-        self.folder.mkdir()
+        self.home = self.folder = home
         wheels = home / "wheels"
         build = [
             sys.executable,
@@ -91,10 +105,52 @@ def next_commands(printed: str) -> list[str]:
     return [line.strip() for line in printed.split("next:\n")[1].splitlines()]
 
 
-@pytest.mark.timeout(600)  # pip fetches all dependencies
-def test_from_the_wheel_to_a_proved_cluster(tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory: pytest.TempPathFactory) -> Newcomer:
+    return Newcomer(tmp_path_factory.mktemp("home"))
+
+
+@pytest.fixture
+def me(installed: Newcomer, tmp_path: Path) -> Newcomer:
+    """In an empty folder."""
+    installed.folder = tmp_path
+    return installed
+
+
+def test_from_the_wheel_to_a_proved_cluster(me: Newcomer) -> None:
     with block(6) as ports:
-        deploy_from_the_wheel(Newcomer(tmp_path), ports)
+        deploy_from_the_wheel(me, ports)
+
+
+@pytest.mark.lab
+def test_from_the_wheel_and_an_ansible_inventory_to_a_proved_cluster(me: Newcomer, lab: Lab) -> None:
+    hosts = lab.fresh(3)
+    rows = "".join(f"{host.name} ansible_host={host.address} zone={host.zone}\n" for host in hosts)
+    (me.folder / "hosts.ini").write_text(ANSIBLE.format(rows=rows, user=hosts[0].ssh_user))
+    shutil.copy(hosts[0].ssh_key, me.folder / "deploy.key")
+    (me.home / ".ssh").mkdir()
+    shutil.copy(hosts[0].known_hosts, me.home / ".ssh/known_hosts")
+    line = "shardwright init shop --from-ansible hosts.ini --group caches"
+
+    by_hand = advised("ansible-missing", me.types(f"PATH=$HOME/venv/bin {line}")[1], "shardwright")
+    named = " --host ".join(f"{host.name}={host.address}@{host.zone}" for host in hosts)
+    assert me.types(by_hand.replace("NAME=ADDRESS@ZONE", named).replace("NAME", "named"))[0] == 0
+
+    (me.home / "bin").mkdir()  # Ansible has its own installation
+    (me.home / "bin/ansible-inventory").symlink_to(Path(sys.executable).with_name("ansible-inventory"))
+    code, printed = me.types(f"PATH=$PATH:$HOME/bin {line}")
+    assert code == 0, printed
+    ask, *commands = next_commands(printed)
+    (me.folder / "typed").write_text(f"{PASSWORD}\n")
+    code, said = me.types(f"{{ {ask}; }} <typed && {' && '.join(commands)}")
+    assert (code, "any one zone of 3 may be lost" in said, "16,384 of 16,384 slots served" in said) == (
+        0,
+        True,
+        True,
+    ), said
+    for host in hosts:
+        state = redis.Redis(host.address, password=PASSWORD, socket_timeout=30).cluster("info")
+        assert (state["cluster_state"], state["cluster_known_nodes"]) == ("ok", "6")
 
 
 def deploy_from_the_wheel(me: Newcomer, ports: range) -> None:

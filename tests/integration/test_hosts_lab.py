@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from tests.kit.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
+from tests.kit.hints import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import ENGINES, EXPORTER, Deployed
 from tests.kit.metrics import scrape
@@ -338,7 +339,7 @@ class TestPackages:
         )
         assert host.exec(["systemctl", "is-active", "redis-server"]).stdout.strip() == "active"
         assert redis.untouched()
-        host.exec(["systemctl", "disable", "--now", "redis-server"])
+        host.exec(advised("distribution-service-running", result.err, "systemctl"))
         assert redis.run().proved
         assert host.exec(["systemctl", "is-enabled", "redis-server"], check=False).stdout.strip() == "masked"
 
@@ -574,6 +575,11 @@ def test_runs_over_ssh_exclude_one_another_whatever_their_limits(lab: Lab, three
     assert (verified.code, found["setting-differs"]["subject"]) == (1, "h1:6379"), verified
     assert "not looked at: h1 (" in found["host-left-out"]["message"]
     lab.faults.heal()
+    assert advised("host-left-out", third.out, "run it again without --limit")
+    assert advised("setting-left-out", third.out, "run the deploy for all hosts")
+    whole = three.run()
+    assert (whole.proved, "-left-out" in whole.out) == (True, False), whole
+    assert [client(h.address, 6379).config_get("timeout")["timeout"] for h in three.hosts] == ["7"] * 3
 
 
 @pytest.mark.long
@@ -606,6 +612,7 @@ def test_archives_that_fail_and_the_wrong_engine_are_named_for_each_host(lab: La
     ):
         block = next(part for part in said.split("\n- ") if f"{host.name} ({host.address}" in part)
         assert [word for word in words if word not in block] == [], block
+    assert "Candidate: 5:7.0." in one.exec(advised("engine-version", said, "apt-cache")).stdout
     for host in (two, three):
         assert host.exec("command -v redis-server", check=False).stdout == ""
         host.exec("rm /etc/apt/sources.list; mv /root/apt/* /etc/apt/; rm -rf /var/lib/apt/lists/*; apt-get -q update")

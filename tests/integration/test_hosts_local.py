@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
+from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed, little_memory, read_until, wait_for
 from tests.kit.login_writer import knocking
 from tests.kit.writer import Told, writing
@@ -760,7 +761,7 @@ def test_damaged_data_is_named_left_alone_and_given_back_by_another_member(
     assert "here (127.0.0.1)" in failed.err
     said = " ".join(failed.err.split())
     assert f"can't read its data in {data}: {file.name} ({words}" in said
-    assert f"move all of {data} but .shardwright-node away and deploy again" in said
+    assert advised("data-damaged", said, f"move all of {data} but .shardwright-node away and deploy again")
     assert "--fix" not in said
     assert files_of(data) == before
 

@@ -7,6 +7,7 @@ is untrusted. The spec that is made from it is checked like any other before it 
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import subprocess
 import sys
@@ -56,14 +57,15 @@ def _listed(inventory: str) -> Mapping[str, Any]:
         done = subprocess.run(
             words, capture_output=True, text=True, timeout=LIMIT, stdin=subprocess.DEVNULL, check=False
         )
-        listed = json.loads(done.stdout) if done.returncode == 0 else None
-    except (subprocess.TimeoutExpired, ValueError):
-        listed = None
-    if not isinstance(listed, dict):
+        listed, said = json.loads(done.stdout) if done.returncode == 0 else None, done.stderr
+    except (subprocess.TimeoutExpired, ValueError) as error:
+        listed, said = None, str(error)
+    if not isinstance(listed, dict) or not any(_members(listed, "all")):  # a file that it can't read is only a warning
+        first = (said.strip().splitlines() or ["no words"])[0]
         raise ApplyError(
             "ansible-inventory-failed",
-            f"ansible-inventory -i {inventory} --list gave no list of hosts",
-            hint="run that command by hand to see the error",
+            f"ansible-inventory found no host in {inventory} ({first})",
+            hint=f"to see all that it says: ansible-inventory -i {shlex.quote(inventory)} --list",
         )
     return listed
 
@@ -72,7 +74,7 @@ def hosts_of(listed: Mapping[str, Any], group: str, inventory: str) -> tuple[Fou
     """Return the hosts of a group from the output of ``ansible-inventory --list``. For errors, see `read_inventory`."""
     names = list(dict.fromkeys(_members(listed, group)))
     if not names:
-        known = ", ".join(sorted(name for name in listed if name != "_meta"))
+        known = ", ".join(sorted(name for name in listed if any(_members(listed, name))))
         problem = Problem("ansible-group-unknown", "", f"no host in {group!r}", f"a group with hosts: {known}")
         raise SpecError([problem], file=inventory)
     hostvars = listed.get("_meta", {}).get("hostvars", {})

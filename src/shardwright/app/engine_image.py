@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import platform
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
@@ -66,10 +67,18 @@ def node_image(bundles: Bundles = (None,)) -> NodeImage:
 def _manifests(bundles: Bundles) -> list[Manifest]:
     """Pods move between nodes with their data, so all architectures must get the same version."""
     found = [read_manifest(bundle or default_bundle()) for bundle in bundles]
-    if len({(one.product, one.version) for one in found}) > 1 or len({one.arch for one in found}) < len(found):
+    unlike = [one.arch for one in found if (one.product, one.version) != (found[0].product, found[0].version)]
+    twice = [arch for arch, number in Counter(one.arch for one in found).items() if number > 1]
+    if unlike or twice:
         has = ", ".join(f"{one.product} {one.version} for {one.arch}" for one in found)
         text = f"the bundles have {has}; wanted one version, and one bundle for each architecture"
-        raise PlanError("bundles-unlike", text, hint=f"{_build_command(found[0])} --arch ARCH")
+        if twice:
+            hint = (
+                f"name only one bundle for {twice[0]}; for another architecture: {_build_command(found[0])} --arch ARCH"
+            )
+        else:
+            hint = f"replace the bundle for {unlike[0]}: {_build_command(found[0])} --arch {unlike[0]}"
+        raise PlanError("bundles-unlike", text, hint=hint)
     return found
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
@@ -62,11 +62,12 @@ def init(
         SpecError: the environment exists, or would not load.
         ApplyError: an inventory could not be read.
     """
-    hosts: list[str | FoundHost] = [
-        *wanted.hosts,
+    found = (
         *(ansible_inventory.read_inventory(wanted.ansible, wanted.group) if wanted.ansible else ()),
         *(pyinfra_inventory.read_inventory(wanted.pyinfra, wanted.group) if wanted.pyinfra else ()),
-    ]
+    )
+    home = (directory or PLACE) / wanted.name
+    hosts: list[str | FoundHost] = [*wanted.hosts, *(_with_key_from(home, host) for host in found)]
     written = write_environment(
         directory or PLACE,
         wanted.name,
@@ -81,3 +82,11 @@ def init(
     place = str(written[0].parent) if directory is not None else wanted.name
     password = (ask_for(VARIABLE),) if hosts and VARIABLE not in env else ()
     return InitResult((*written, *around), (*password, f"shardwright plan {place}", f"shardwright deploy {place}"))
+
+
+def _with_key_from(home: Path, host: FoundHost) -> FoundHost:
+    """In an inventory, the path of a key starts at the working directory. In `cluster.yml`, it starts at `home`."""
+    key = host.ssh.get("key", "")
+    if not key or key.startswith(("/", "~", "{{")):
+        return host
+    return replace(host, ssh={**host.ssh, "key": os.path.relpath(key, home)})

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -16,6 +17,7 @@ from typing import Any
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import ApplyError, Problem, SpecError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price
 from shardwright.model.saved_plan import SavedPlan, digest
@@ -132,7 +134,11 @@ def _saved(document: Mapping[str, Any]) -> SavedPlan:
 
 
 def _refused(path: Path, code: str, found: str, wanted: str) -> SpecError:
-    hint = f"make it again: shardwright plan ENVIRONMENT --out {path}"
+    """`plan --out` replaces its file, so the hint names `path` only if that is a plan or does not exist."""
+    if is_plan(path) or not os.path.lexists(path):
+        hint = f"make it again: shardwright plan {ENVIRONMENT} --out {shlex.quote(str(path))}"
+    else:
+        hint = f"name the file of a plan, or make one: shardwright plan {ENVIRONMENT} --out FILE"
     return SpecError([Problem(code, "", found, wanted, hint)], file=str(path))
 
 

@@ -285,7 +285,7 @@ def _require_readable(reader: Transport, writer: KeyWriter) -> None:
         if reason_of(error.message) is not RefusalReason.UNREADABLE_VALUE:
             raise
         text = f"the cluster can't read the values of the engine on this machine: {error.message}; nothing was written"
-        hint = "install the cluster's engine on this machine, and name its server: --server /usr/bin/valkey-server"
+        hint = "install the cluster's engine on this machine, and name its redis-server or valkey-server: --server FILE"
         raise PlanError("restore-engine-older", text, hint=hint) from error
 
 

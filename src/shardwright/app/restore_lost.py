@@ -5,6 +5,7 @@ The other shards keep their data. `modes.cluster.control.refill` keeps clients f
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial, reduce
@@ -71,7 +72,8 @@ def restore_lost(session: Session, context: RunContext, source: SetReader) -> tu
     spec, transport, made = session.environment.spec, context.transport, _plan(session, context, source)
     if not made.shards:
         refill(made, context, tuple, tuple)
-        hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from DIRECTORY --shard NAME"
+        folder = shlex.quote(str(source.folder))
+        hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from {folder} --shard NAME"
         return (Finding("not-restored", Severity.WARNING, spec.name, _why_no_keys(made), hint),)
     if refusal := missing_consent(made.hazards, context.allowed, "the restore"):
         raise refusal

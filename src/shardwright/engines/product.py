@@ -207,5 +207,6 @@ def identify_binary(output: str) -> tuple[str, Version]:
     found = re.search(r"\b(redis|valkey)(?: server v=|[- ]server |-cli )(\d+\.\d+\.\d+\S*)", output, re.IGNORECASE)
     if found is None:
         said = output.strip()[:200] or "nothing"
-        raise ObservationError("engine-unrecognised", f"--version is not of Redis or Valkey; it printed: {said}")
+        text = f"the server is neither Redis nor Valkey; as its version, it printed: {said}"
+        raise ObservationError("engine-unrecognised", text, hint="build the bundle from another --suite")
     return found[1].lower(), Version.parse(found[2])

@@ -159,9 +159,10 @@ def draft(document: Document, directory: FilePath) -> Draft:
     data = document.data
     if data is None:
         if not made.problems:
-            made.refuse(
-                "spec-empty", (), "nothing, or only comments", "a cluster's description", "shardwright init NAME"
-            )
+            hint = "shardwright init NAME  writes a new environment"
+            if directory.parent.name == "inventories":
+                hint = f"shardwright init {directory.name} --force  overwrites this file and inventory.py"
+            made.refuse("spec-empty", (), "nothing, or only comments", "a cluster's description", hint)
         return made
     if not isinstance(data, dict):
         made.refuse("wrong-type", (), _found(data, (), document), "a map of fields, such as  name: cache")

@@ -7,6 +7,7 @@ would think that they work.
 from __future__ import annotations
 
 import json
+import shlex
 from pathlib import Path as FilePath
 
 from shardwright.engines.values import bytes_of
@@ -165,7 +166,9 @@ def _bundles(draft: Draft, section: KubernetesSection, *, bundled: bool) -> None
         draft.refuse("bundle-not-bundled", at, "bundles", "them only with engine: bundled, and no image", key=True)
     for index, bundle in enumerate(section.bundles):
         if not (path := local_path(draft, bundle)).is_file():
-            draft.refuse("bundle-missing", (*at, index), f"no file {path}", "a bundle", "shardwright bundle build")
+            build = f"shardwright bundle build --with-shell --arch ARCH --output {shlex.quote(str(path))}"
+            hint = f"correct the path, or build it: {build}"
+            draft.refuse("bundle-missing", (*at, index), f"no file {path}", "a bundle", hint)
 
 
 def _memory(draft: Draft, section: KubernetesSection) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ipaddress
 import os
 import re
+import shlex
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path as FilePath
@@ -212,9 +213,9 @@ def _is_tracked(path: FilePath) -> bool:
 def _files(draft: Draft) -> None:
     """Checks that files of this machine exist. Missing ssh files only cause a warning: an agent may have the key."""
     engine = draft.get("engine", EngineSection)
-    if engine is not None and engine.bundle and not local_path(draft, engine.bundle).is_file():
-        found = f"no file {local_path(draft, engine.bundle)}"
-        draft.refuse("bundle-missing", ("engine", "bundle"), found, "a bundle", "shardwright bundle build")
+    if engine is not None and engine.bundle and not (path := local_path(draft, engine.bundle)).is_file():
+        hint = f"correct the path, or build it: shardwright bundle build --output {shlex.quote(str(path))}"
+        draft.refuse("bundle-missing", ("engine", "bundle"), f"no file {path}", "a bundle", hint)
     told: set[tuple[str, str]] = set()
     for index, host in draft.hosts:
         if host.connect == "@local":

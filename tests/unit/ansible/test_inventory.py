@@ -127,6 +127,6 @@ def test_hosts_without_an_address_are_all_named(tmp_path: Path) -> None:
 
 
 def test_an_inventory_that_ansible_cannot_read_is_said(tmp_path: Path) -> None:
-    with pytest.raises((ApplyError, SpecError)) as caught:
+    with pytest.raises(ApplyError) as caught:
         read_inventory(str(tmp_path / "nothing"))
-    assert caught.value.code in ("ansible-inventory-failed", "ansible-group-unknown")
+    assert caught.value.code == "ansible-inventory-failed"

@@ -43,6 +43,7 @@ FOREIGN = {
         "--cached",
         "--show-labels",
         "--cluster",
+        "--cluster-use-empty-masters",
         "--rdb",
         "--fix",
         "--now",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,7 @@ def bundle() -> None:
 @exits_with_code
 def bundle_build(**options: Any) -> None:
     """Build a bundle from Debian's signed packages, with TLS and jemalloc."""
+    from shardwright.model.option_words import ENVIRONMENT
     from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 
     output: Path = options.pop("output")
@@ -46,6 +48,8 @@ def bundle_build(**options: Any) -> None:
         output.mkdir(parents=True, exist_ok=True)
     path = build_bundle(output, BuildRequest(**{name: value for name, value in options.items() if value is not None}))
     click.echo(f"built {path}")
+    if not path.is_absolute():  # paths in cluster.yml start at its directory
+        click.echo(f"in {ENVIRONMENT}/cluster.yml, its path is {os.path.relpath(path, ENVIRONMENT)}", err=True)
 
 
 @bundle.command("verify")

@@ -24,7 +24,9 @@ def image() -> None:
     help="Bundle from `shardwright bundle build`; one for each architecture. Default: the one in this package.",
 )
 @click.option(
-    "--busybox", type=click.Path(path_type=Path), help="Shell for the image. Default: this machine's busybox."
+    "--busybox",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Shell for the image. Default: this machine's busybox.",
 )
 @exits_with_code
 def image_build(out: Path, bundles: tuple[Path, ...], busybox: Path | None) -> None:

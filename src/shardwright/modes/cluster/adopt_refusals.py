@@ -39,6 +39,11 @@ def members_of(state: ClusterState) -> list[list[NodeState]]:
     return [[owner, *(n for n in state.nodes.values() if n.primary_id == owner.id)] for owner in owners]
 
 
+def _any(state: ClusterState) -> str:
+    """The address of a node, for commands in hints."""
+    return str(next(iter(state.nodes), "HOST:PORT"))
+
+
 def _silent(state: ClusterState) -> Iterator[PlanError]:
     gone = [f"{seat} ({silence.reason}: {silence.detail})" for seat, silence in state.silences.items()]
     known = {(silence.address, silence.port) for silence in state.silences.values()}
@@ -70,7 +75,7 @@ def _broken(state: ClusterState) -> Iterator[PlanError]:
         yield PlanError(
             "adopt-not-whole",
             f"the cluster is not healthy: {'; '.join(found)}",
-            hint=f"repair it with the tool that created it (redis-cli --cluster check, --cluster fix){_AGAIN}",
+            hint=f"repair it with the tool that created it, such as redis-cli --cluster fix {_any(state)}{_AGAIN}",
         )
 
 
@@ -104,7 +109,8 @@ def _members(state: ClusterState) -> Iterator[PlanError]:
         yield PlanError(
             "adopt-too-few-shards",
             f"{len(teams)} primaries own slots, wanted at least 3: if one of 2 fails, no majority is left",
-            hint=f"add primaries and rebalance (redis-cli --cluster add-node, --cluster rebalance){_AGAIN}",
+            hint=f"add primaries: redis-cli --cluster add-node HOST:PORT {_any(state)}; give them slots: "
+            f"redis-cli --cluster rebalance {_any(state)} --cluster-use-empty-masters{_AGAIN}",
         )
     placed = {node.seat for team in teams for node in team}
     idle = [str(seat) for seat in state.nodes if seat not in placed]
@@ -133,8 +139,8 @@ def _uneven(teams: list[list[NodeState]]) -> Iterator[PlanError]:
         "adopt-replicas-uneven",
         f"cluster.yml gives every shard the same number of replicas; {counts[usual]} of {len(teams)} shards have "
         f"{usual}, but {odd}",
-        hint="move a replica (CLUSTER REPLICATE, sent to the replica), add one, or remove one (redis-cli --cluster "
-        f"del-node){_AGAIN}",
+        hint="move a replica (CLUSTER REPLICATE ID-OF-A-PRIMARY, sent to the replica), add one, or remove one "
+        f"(redis-cli --cluster del-node {teams[0][0].seat} ID-OF-THE-REPLICA){_AGAIN}",
     )
 
 

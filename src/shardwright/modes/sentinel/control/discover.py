@@ -78,8 +78,8 @@ def _read(
             silent.append(f"{seat} ({error})")
     if silent:
         hint = (
-            "start them, and give their password with --password-env; if they are gone for good, run SENTINEL RESET "
-            "on one Sentinel after the other; then adopt again"
+            "start them, and give their password with --password-env; if they are gone for good, send "
+            "SENTINEL RESET *  to one Sentinel after the other; then adopt again"
         )
         raise PlanError("adopt-member-silent", f"no usable answer from {'; '.join(silent)}", hint=hint)
     return views

@@ -164,16 +164,19 @@ class Apt:
     def _update_failed(self, output: str) -> ApplyError:
         suites = ", ".join(s for _, s in self.suites)
         found = f"{suites}: {_tail(output)}"
-        if "is expired" in output:
-            hint = "try again later, or use another --mirror; for an old snapshot of the archive: --allow-expired"
-            return ApplyError("bundle-release-expired", found, hint=hint)
         if re.search(
             r"not signed|NO_PUBKEY|EXPKEYSIG|BADSIG|REVKEYSIG|signatures? (?:couldn|were invalid|is not)", output
         ):
             hint = "use another --mirror, or a newer debian-archive-keyring if the suite is newer than this machine"
             return ApplyError("bundle-unsigned", found, hint=hint)
+        if "is expired" in output:
+            hint = "try again later, or use another --mirror; for an old snapshot of the archive: --allow-expired"
+            return ApplyError("bundle-release-expired", found, hint=hint)
         if "does not have a Release file" in output or "404" in output:
-            return ApplyError("bundle-no-suite", found, hint="--suite trixie, bookworm-backports, sid ...")
+            hint = (
+                "--suite trixie, bookworm-backports, sid ...; if all are missing: --mirror URL, the part before /dists"
+            )
+            return ApplyError("bundle-no-suite", found, hint=hint)
         return ApplyError("bundle-download", found, hint=_AGAIN)
 
 

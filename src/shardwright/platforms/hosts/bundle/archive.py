@@ -202,5 +202,5 @@ def _problem(found: str, wanted: str) -> Problem:
 
 
 def _refused(path: Path, code: str, found: str, wanted: str) -> SpecError:
-    hint = "build one: shardwright bundle build"
+    hint = "build one and name it in engine.bundle: shardwright bundle build"
     return SpecError([Problem(code, "engine.bundle", found, wanted, hint)], file=str(path))

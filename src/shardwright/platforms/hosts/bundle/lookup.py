@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+import shlex
 from pathlib import Path
 
 from shardwright.engines.version import Version, VersionRange
@@ -27,7 +28,8 @@ def default_bundle() -> Path:
         raise ApplyError(
             "bundle-not-included",
             f"no engine was bundled when this package was built; this machine is {platform.system()} {platform.machine()}",
-            hint="make one and name it in engine.bundle: shardwright bundle build",
+            hint="make one and name it in engine.bundle: shardwright bundle build; "
+            "for a backup or restore, name a server of this machine: --server FILE",
         )
     return ENGINE
 
@@ -43,7 +45,8 @@ def facts_for(choice: EngineChoice) -> BundleFacts:
     facts = _facts(path, verify_bundle(path) if choice.bundle else read_manifest(path))
     wanted = VersionRange.parse(choice.version)
     if not wanted.contains(Version.parse(facts.version)):
-        hint = "write the bundle's version, or name another bundle: shardwright bundle build"
+        build = f"shardwright bundle build --version {shlex.quote(choice.version)}"
+        hint = f"write the bundle's version, or build one that fits and name it in engine.bundle: {build}"
         problem = Problem(
             "bundle-version", "engine.version", f"{wanted}; the bundle has {facts.version}", "one that fits", hint
         )

@@ -145,7 +145,8 @@ class Manifest:
             made = cls(**_typed(raw))
             made._check_words()
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
-            problem = Problem("bundle-manifest", "engine.bundle", f"a manifest that can't be read: {error}", "a bundle")
+            found, hint = f"a manifest that can't be read: {error}", "build it again: shardwright bundle build"
+            problem = Problem("bundle-manifest", "engine.bundle", found, "a bundle", hint)
             raise SpecError([problem], file=source) from None
         return made
 
