@@ -133,6 +133,10 @@ class Supervisor(Protocol):
         """Return the end of this server's log; empty if it can't be read."""
         ...
 
+    def free_space(self, node: Seat) -> int | None:
+        """Return the bytes that are free now on the disk with this server's data; None if that is unknown."""
+        ...
+
 
 class Shell(Protocol):
     """Runs scripts on hosts, as root if `cluster.yml` says so. Can be called for several hosts at once."""

@@ -29,11 +29,7 @@ ELSEWHERE = {
 }
 NOT_FOLLOWED = {
     "the command only shows more, or checks again after a repair by hand": """
-        adopt-members-together adopt-slots-uneven backup-damaged backup-drill-failed backup-incomplete
-        backup-not-deleted backup-slots-moved backup-unsigned canary-refused command-unanswered drill-not-read-back
-        drill-not-survivable epoch-shared link-down replica-out-of-sync replication-password restore-failed
-        sentinels-unsettled slots-uneven snapshot-not-sent storage-not-timed storage-slow storage-unfit views-differ
-        wait-timed-out""",
+        drill-not-read-back drill-not-survivable storage-not-timed storage-slow storage-unfit""",
     "it names an option, and only the user knows the value or whether to leave it out": """
         adopt-member-silent adopt-no-view ansible-group-unknown ansible-missing backup-encrypted backup-not-scheduled
         backup-not-written backup-remote-unknown backups-unreadable consent-unknown drill-host-left-out
@@ -54,13 +50,6 @@ NOT_FOLLOWED = {
         pod-down pods-missing service-missing volume-of-another""",
     "it needs several hosts, or NFS": """
         *-loss-fatal data-dir-moved drill-not-broken drill-not-mended mount-in-use no-server-for-shard storage-stale""",
-    "it needs Sentinels, TLS, passwords or exporters, which the cluster of that test does not have": """
-        password-files restore-needs-password role-differs sentinel-counts sentinel-idle sentinel-option
-        sentinels-disagree sidecar-stopped tls-changed tls-expires-soon tls-not-changed tls-not-loaded tls-other-ca
-        tls-settings user-lacks-rights""",
-    "it needs old backups, lost data or an interrupted restore": """
-        backup-drill-too-old backup-too-old data-directory-deleted no-shard-left nodes-conf-lost restore-incomplete
-        restore-unfinished""",
 }
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import socket
 import subprocess
 import time
@@ -137,6 +138,10 @@ class Machine:
         """See `ports.Supervisor.last_words`."""
         log = self.directory / str(self._port(node)) / "log"
         return log.read_text(errors="replace").strip().rpartition("\n")[2]
+
+    def free_space(self, node: Seat) -> int | None:
+        """See `ports.Supervisor.free_space`."""
+        return shutil.disk_usage(self.directory / str(self._port(node))).free
 
     @contextmanager
     def context(self, allowed: Collection[str] = ()) -> Iterator[RunContext]:

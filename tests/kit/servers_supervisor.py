@@ -7,6 +7,7 @@ Its arguments replace what a deploy would have changed on the hosts: the binary 
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -57,6 +58,10 @@ class ServersSupervisor:
         """See `ports.Supervisor.last_words`."""
         log = self._servers[node].directory / "server.log"
         return log.read_text(errors="replace").strip().rpartition("\n")[2]
+
+    def free_space(self, node: Seat) -> int | None:
+        """See `ports.Supervisor.free_space`."""
+        return shutil.disk_usage(self._servers[node].directory).free
 
     def _anew(self, server: Server) -> str:
         server.stop()

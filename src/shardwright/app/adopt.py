@@ -20,6 +20,7 @@ from shardwright.app.adopt_sentinels import first_sentinel_plan, sentinel_spec
 from shardwright.app.adopted_spec import AdoptedSpec, adopted_spec, first_plan
 from shardwright.errors import PlanError, Problem, SpecError
 from shardwright.model.login import Login
+from shardwright.model.option_words import for_environment
 from shardwright.model.plan import Plan
 from shardwright.model.secret import Secret
 from shardwright.model.wording import count
@@ -147,7 +148,8 @@ def loaded(text: str, home: Path, env: Mapping[str, str]) -> ClusterSpec:
 def adoption_text(adopted: AdoptResult) -> list[str]:
     """Describe the result of an adoption, for people."""
     spec = adopted.adoption.spec
-    said = [f"{f.severity}: {f.message} [{f.code}]\n  hint: {f.hint}" for f in adopted.adoption.findings]
+    placed = for_environment(str(adopted.files[0].parent))
+    said = [f"{f.severity}: {f.message} [{f.code}]\n  hint: {placed(f.hint)}" for f in adopted.adoption.findings]
     said += [f"wrote {path}" for path in adopted.files]
     if adopted.plan is None:
         names = [host.name for host in spec.hosts[:-1]]

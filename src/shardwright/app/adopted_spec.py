@@ -17,6 +17,7 @@ from ipaddress import ip_address
 from shardwright.app.environment import topology_of
 from shardwright.engines import Version
 from shardwright.errors import merged
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -170,7 +171,7 @@ def _slots(spec: ClusterSpec, state: ClusterState) -> Iterator[Finding]:
             spec.name,
             f"cluster.yml gives every shard the same number of slots, but here {each}: the first apply moves {moved:,} "
             "slots",
-            f"to see the cost first: shardwright plan {spec.name}; nothing changes until you run apply",
+            f"to see the cost first: shardwright plan {ENVIRONMENT}; nothing changes until you run apply",
         )
 
 
@@ -184,8 +185,8 @@ def _placement(spec: ClusterSpec, teams: list[list[NodeState]]) -> Iterator[Find
             spec.name,
             f"{len(together)} of {len(teams)} shards have several members on one host ({where}), so cluster.yml has "
             "spread: none",
-            "if that host fails, all copies are lost: write  spread: host  and see what that moves: shardwright plan "
-            f"{spec.name}",
+            "if that host fails, all copies are lost: write  spread: host  and see what that moves: "
+            f"shardwright plan {ENVIRONMENT}",
         )
 
 

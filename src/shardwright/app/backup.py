@@ -14,7 +14,7 @@ from pathlib import Path
 
 from shardwright.adapters import run_metadata
 from shardwright.app.copy_backup import copy_backup, read_destination
-from shardwright.app.data_access import connect, free_memory, members, undisturbed, unfinished_restore
+from shardwright.app.data_access import connect, finish_restore, free_memory, members, undisturbed, unfinished_restore
 from shardwright.app.local_engine import local_engine
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
@@ -78,7 +78,7 @@ def plan_backup(session: Session, transport: Transport) -> BackupPlan:
     shards = session.mode.settled_shards(transport)
     if name := unfinished_restore(shards, transport):
         text = f"the cluster holds only a part of the backup {name}"
-        raise PlanError("restore-unfinished", text, hint="finish that restore first, then back up")
+        raise PlanError("restore-unfinished", text, hint=f"{finish_restore(name)}  Then back up")
     loads = read_loads(transport, members(shards))
     memory = free_memory(session, loads)
     return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in shards), shards)
@@ -149,7 +149,7 @@ def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSe
         if left:
             plan = plan_backup(session, copier.context.transport)
     text = f"slots or primaries changed during the backup, {TRIES} times in a row"
-    hint = f"wait until nothing changes the cluster, then run again: shardwright status {ENVIRONMENT}"
+    hint = f"wait until nothing changes the cluster, then back up again. To see it: shardwright status {ENVIRONMENT}"
     raise ApplyError("backup-slots-moved", text, hint=hint)
 
 

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from shardwright.adapters.logged_in_socket import logged_in
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
@@ -66,3 +67,11 @@ def unfinished_restore(shards: Sequence[ShardState], transport: Transport) -> st
     """Return the name of the set whose restore has begun and not ended; empty if there is none."""
     (name,) = ask(transport, note_keeper(shards), ("GET", RESTORING))
     return printable(text_of(name)) if name else ""
+
+
+def finish_restore(begun: str) -> str:
+    """Return the hint on how to finish a restore. `begun` is what `unfinished_restore` returns."""
+    first = begun.partition("; ")[0]
+    consent = "" if " --shard " in first else " --allow serves-partial-data"
+    command = f"shardwright restore {ENVIRONMENT} --from DIRECTORY/{first}{consent}"
+    return f"finish that restore, with any other options that it had: {command}"

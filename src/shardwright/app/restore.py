@@ -15,7 +15,15 @@ from itertools import count
 from pathlib import Path
 
 from shardwright.adapters.command_stream import CommandStream
-from shardwright.app.data_access import connect, free_memory, members, note_keeper, undisturbed, unfinished_restore
+from shardwright.app.data_access import (
+    connect,
+    finish_restore,
+    free_memory,
+    members,
+    note_keeper,
+    undisturbed,
+    unfinished_restore,
+)
 from shardwright.app.local_engine import local_engine
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError
@@ -82,7 +90,7 @@ def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, c
         if begun not in ("", backup.name):
             text = f"the cluster holds a part of the backup {begun}, and {backup.name} would be mixed with it"
             remove = f"shardwright remove {ENVIRONMENT} --data confirm_data={session.environment.spec.name}"
-            hint = f"restore {begun}; or give up its data: {remove}"
+            hint = f"{finish_restore(begun)}  or give up its data: {remove}"
             raise PlanError("restore-unfinished", text, hint=hint)
         if not (begun or closed):
             _require_empty(shards, transport)

@@ -70,9 +70,13 @@ def _backup(state: RecoveryState, schedule: BackupSchedule, now: float) -> Itera
 
 def _drill(state: RecoveryState, schedule: BackupSchedule, now: float) -> Iterator[Finding]:
     name, drill, age = state.cluster, state.drill, now - state.drill.ended
-    hint = f"see the log of the scheduled job; to test a backup now: shardwright backup drill {ENVIRONMENT}"
     if drill.failure:
+        hint = (
+            f"fix the cause; if it is the backup, make a new one: shardwright backup create {ENVIRONMENT}  "
+            f"Then: shardwright backup drill {ENVIRONMENT}"
+        )
         yield Finding("backup-drill-failed", Severity.ERROR, name, f"the latest drill failed: {drill.failure}", hint)
+    hint = f"see the log of the scheduled job; to test a backup now: shardwright backup drill {ENVIRONMENT}"
     if not drill.ended:
         text = f"no drill has restored a backup of {name}, so the recovery time is unknown"
         yield Finding("backup-drill-missing", Severity.WARNING, name, text, hint)

@@ -76,6 +76,10 @@ class FakeSupervisor:
         """See `ports.Supervisor.last_words`. Empty, because fake servers have no log."""
         return ""
 
+    def free_space(self, node: Seat) -> int | None:
+        """See `ports.Supervisor.free_space`. Unknown, because fake servers have no disk."""
+        return None
+
     def start_dead(self) -> None:
         """Start all servers that don't run, with the current files. A deploy does the same."""
         self._start([(server, "") for server in self._cluster.servers if not server.running])

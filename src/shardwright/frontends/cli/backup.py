@@ -128,6 +128,10 @@ def list_backups(directory: Path, as_json: bool) -> None:
         ]
         click.echo(json.dumps({"backups": rows}, indent=2))
         return
+    if not found:
+        click.echo(
+            f"{directory} has no backups; make one: shardwright backup create ENVIRONMENT --to {directory}", err=True
+        )
     for path, s in found:
         told = f"{s.made}  {count(s.keys, 'key')}, {size(s.size)}" if s else "incomplete: it can't be restored"
         click.echo(f"{path}  {told}")

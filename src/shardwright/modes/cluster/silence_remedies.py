@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 
 from shardwright.errors import ObservationError
@@ -25,6 +26,8 @@ _WAYS = {
 
 def remedy(silence: Silence | None) -> str:
     """How to bring this server back."""
+    if silence and lacks_right(silence.detail):
+        return f"run there: {_grant(silence.detail)}"
     return _WAYS.get(silence.reason if silence else "", "bring it back")
 
 
@@ -43,6 +46,12 @@ def lacking_rights(silences: Mapping[Seat, Silence]) -> ObservationError | None:
     return ObservationError(
         "user-lacks-rights",
         f"{first}{others}: {words}",
-        hint=f"shardwright deploy {ENVIRONMENT}  gives the users of cluster.yml their rights again, if another user may do "
-        "that; by hand: ACL SETUSER NAME +COMMAND",
+        hint=f"run on each server: {_grant(words)}  For a user under users in cluster.yml, shardwright deploy "
+        f"{ENVIRONMENT}  does that, if another user may",
     )
+
+
+def _grant(refusal: str) -> str:
+    """The command that gives the right that a server missed. Redis 7.0 does not name the user."""
+    user, command = re.search(r"User (\S+) has no", refusal), re.search(r"run the '([^']+)' command", refusal)
+    return f"ACL SETUSER {user[1] if user else 'NAME'} +{command[1] if command else 'COMMAND'}"

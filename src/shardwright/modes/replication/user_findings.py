@@ -13,6 +13,7 @@ from ipaddress import ip_address
 from shardwright.engines.acl_roles import grants
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import host_port
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.server.accounts import Accounts, User
@@ -54,7 +55,7 @@ def _refusing(shards: Iterable[Sequence[Seat]], told: Told) -> dict[Seat, tuple[
 def _refused(shards: Iterable[Sequence[Seat]], told: Told, unlike: Collection[Seat]) -> Iterator[Finding]:
     for seat in sorted(unlike):
         message = f"{seat.name} would log in to a new primary with a password other than the cluster's"
-        hint = "CONFIG SET masterauth there to the cluster's password; the file has it already if the deploy wrote it"
+        hint = f"run there: CONFIG SET masterauth CLUSTER_PASSWORD  then: shardwright verify {ENVIRONMENT}"
         yield Finding("replication-password", Severity.ERROR, seat.name, message, hint)
     for seat, closed in _refusing(shards, told).items():
         if seat in unlike:

@@ -45,7 +45,7 @@ def plan(topology: Topology, state: State) -> Plan:
     """
     refuse_silent(topology, state)
     if waiting := busy(state):
-        hint = f"wait until the failover is over, then run again; if it persists: shardwright status {ENVIRONMENT}"
+        hint = f"wait until it ends (TILT takes 30 s), and run again. If it persists: shardwright status {ENVIRONMENT}"
         raise PlanError("sentinels-unsettled", waiting, hint=hint)
     refuse_other_names(topology, state)
     primary, fingerprint = choose_primary(topology, state), digest(basis(topology, state))

@@ -222,8 +222,8 @@ def _way(instance: Instance, now: tuple[int, int], wanted: tuple[int, int]) -> s
         return f"put port_offset: {now[1] - port} in cluster.yml back"
     offset = (now[1] or wanted[1]) - port or 100
     return (
-        f"first write  tls: {{port_offset: {offset}, plain: true}}  and deploy: the servers then have both ports. Let the "
-        "clients move to the other one, and deploy this change after that"
+        f"first write  tls: {{port_offset: {offset}, plain: true}}  with any other fields of your tls, and "
+        "deploy: the servers then have both ports. Let the clients move to the other one, and deploy this change after that"
     )
 
 

@@ -72,6 +72,11 @@ def last_line_script(instance: Instance) -> str:
     return f"{host_questions.script_text('reason.sh')}\nreason {shlex.quote(instance.service)} | tail -n 1"
 
 
+def free_space_script(instance: Instance) -> str:
+    """A script that prints how many KiB are free on the disk with the server's data."""
+    return f"df -Pk {shlex.quote(instance.data)} | awk 'NR == 2 {{ print $4 }}'"
+
+
 def restart_failure(output: Output, found: Sequence[Change]) -> str:
     """Why the script failed; empty if it succeeded."""
     came = change_script.read_result(output.lines, found, output.ok, output.errors).failure

@@ -30,7 +30,7 @@ def ask(transport: Transport, seat: Seat, *commands: Command, database: int = 0)
     replies = [ReplyError(answer.detail)] if isinstance(answer, Silence) else answer
     for command, reply in zip(sent, replies, strict=False):
         if isinstance(reply, ReplyError):
-            hint = f"see its log and its state, then run again: shardwright status {ENVIRONMENT}"
+            hint = f"fix what the server reports, and run again. To see the servers: shardwright status {ENVIRONMENT}"
             raise ObservationError(UNANSWERED, f"{seat}, asked for {command[0]!s}: {reply.message}", hint=hint)
     return replies[1:-1] if database else replies
 

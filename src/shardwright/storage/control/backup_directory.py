@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import hashlib
 import os
 import re
@@ -73,8 +74,13 @@ def read_set(folder: Path) -> BackupSet:
         return from_json((folder / MANIFEST).read_text("utf-8"))
     except (OSError, ValueError) as error:
         why = f"no {MANIFEST}" if isinstance(error, FileNotFoundError) else f"{MANIFEST}: {error}"
-        hint = f"choose a complete one: shardwright backup list {folder.parent}"
+        hint = f"choose a complete one: shardwright backup list {_with_sets(folder)}"
         raise PlanError("backup-incomplete", f"{folder} is no complete backup ({why})", hint=hint) from error
+
+
+def _with_sets(folder: Path) -> Path:
+    """The directory to list for a folder that is no set: itself if it holds sets, else the one around it."""
+    return folder if glob.glob(f"*/{MANIFEST}", root_dir=folder) else folder.parent
 
 
 def delete_set(folder: Path) -> None:
@@ -101,7 +107,7 @@ def _require_set(folder: Path) -> None:
     try:
         read_set(folder)
     except PlanError as error:
-        hint = f"see the backups there: shardwright backup list {folder.parent}"
+        hint = f"see the backups there: shardwright backup list {_with_sets(folder)}"
         text = f"{folder} is not a backup, so it was not deleted"
         raise ApplyError("backup-not-deleted", text, hint=hint) from error
 

@@ -118,5 +118,5 @@ class ShardCopier:
 
 
 def _not_sent(step: CopyShard, why: str) -> ApplyError:
-    hint = f"see its log, and whether it runs: shardwright status {ENVIRONMENT}"
+    hint = f"see its log, fix the cause, and back up again. To see whether it runs: shardwright status {ENVIRONMENT}"
     return ApplyError(NOT_SENT, f"{step.node} did not send its snapshot of {step.shard}: {why}", hint=hint)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Iterable, Iterator, Mapping
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet, slot_of
@@ -72,7 +73,8 @@ def check_canaries(topology: Topology, state: ClusterState, transport: Transport
 def _problems(refused: Mapping[str, str], missing: Mapping[Seat, str], left: set[str]) -> Iterator[Finding]:
     for name, why in refused.items():
         message = f"{name} refuses writes: {why}"
-        yield Finding("canary-refused", Severity.ERROR, name, message, "fix what the server reports, then verify again")
+        hint = f"fix what the server reports; then: shardwright verify {ENVIRONMENT}"
+        yield Finding("canary-refused", Severity.ERROR, name, message, hint)
     for seat, why in missing.items():
         message = f"{seat} did not receive the test key of its shard within {LIMIT:g} s: {why}"
         yield Finding(

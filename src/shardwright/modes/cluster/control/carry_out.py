@@ -132,7 +132,13 @@ class PhaseRunner:
         if waited.unmet:
             self._tell(phase, Moment.FAILED, f"not done after {phase.limit:.0f} s")
             error = unmet_error(
-                phase, waited.unmet, self.topology, context.transport, context.prober, context.security.replication
+                phase,
+                waited.unmet,
+                self.topology,
+                context.transport,
+                context.prober,
+                context.security.replication,
+                context.supervisor,
             )
             if context.supervisor is not None:
                 error = restart_error(phase, waited.unmet, error, context.supervisor)

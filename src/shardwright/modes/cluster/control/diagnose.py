@@ -3,7 +3,7 @@
 It looks at the cluster again, and tests the bus ports.
 
 Causes are checked from the most certain to the least certain: a closed bus port, a wrong announced address, a wrong
-password, a failing disk. Only if none applies, the error says that the nodes disagree or were too slow.
+password, a failing or full disk. Only if none applies, the error says that the nodes disagree or were too slow.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.silence_remedies import remedy
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
 from shardwright.modes.replication.control.read_users import read_users, with_other_password
-from shardwright.ports import BusProber, Transport, Unreachable
-from shardwright.server.limits import disk_hint
+from shardwright.ports import BusProber, Supervisor, Transport, Unreachable
 
 SHOWN = 6
 """Pairs or nodes that a message names; it only counts the others."""
@@ -37,10 +37,13 @@ def unmet_error(
     transport: Transport,
     prober: BusProber | None,
     login: Login | None,
+    supervisor: Supervisor | None = None,
 ) -> ApplyError:
     """The error for a wait of `phase` that timed out because of the `unmet` nodes."""
     state = read_state(topology, transport)
-    code, cause, hint = _cause(state, transport, prober, login)
+    code, cause, hint = (
+        _connection_cause(state, transport, prober, login) or disk_cause(state.views, supervisor) or _vague_cause(state)
+    )
     lines = [f"- {seat}: {lack}" for seat, lack in islice(unmet.items(), SHOWN)]
     if len(unmet) > SHOWN:
         lines.append(f"- and {len(unmet) - SHOWN} more")
@@ -71,9 +74,9 @@ def bus_error(closed: tuple[Unreachable, ...]) -> ApplyError:
     )
 
 
-def _cause(
+def _connection_cause(
     state: ClusterState, transport: Transport, prober: BusProber | None, login: Login | None
-) -> tuple[str, str, str]:
+) -> tuple[str, str, str] | None:
     if state.silences:
         silence = next(iter(state.silences.values()))
         return "nodes-silent", f"{silence.seat} does not answer: {silence.detail}", remedy(silence)
@@ -95,20 +98,17 @@ def _cause(
             f"{unlinked} logs in to its primary with a wrong password",
             ("CONFIG SET primaryauth (masterauth) there to the cluster's password, then run again"),
         )
-    if failing := [node for node in state.nodes.values() if node.view.failing]:
-        words = f"{failing[0].seat} can't write to its disk ({', '.join(failing[0].view.failing)})"
-        return "persistence-failing", words, disk_hint(failing[0].view.failing)
+    return None
+
+
+def _vague_cause(state: ClusterState) -> tuple[str, str, str]:
     if not state.agreed:
         return (
             "nodes-disagree",
             "the nodes' views of the cluster differ",
             "compare CLUSTER NODES on the nodes named above",
         )
-    return (
-        "wait-timed-out",
-        "the nodes were too slow (load, packet loss)",
-        "run the same command again: it continues from here",
-    )
+    return "wait-timed-out", "the nodes were too slow (load, packet loss)", LOOK_CLOSER
 
 
 def _wrong_addresses(state: ClusterState) -> Iterator[str]:

@@ -76,7 +76,7 @@ def _carry_out(phase: Phase, topology: Topology, before: ClusterState, context: 
         if clock.now() > end:
             said = "".join(f"; {refusal.step.node} says: {refusal.message}" for refusal in refusals)
             text = f"{left[0].node} did not become a primary within {phase.limit:.0f} s{said}"
-            hint = f"see who is the primary, then run again: shardwright status {ENVIRONMENT}"
+            hint = f"see who is the primary: shardwright status {ENVIRONMENT}  then run the same command again"
             raise ApplyError("wait-timed-out", text, hint=hint)
         if elections.can_retry():
             refusals = sender.send(left)

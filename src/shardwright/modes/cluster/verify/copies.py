@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
@@ -61,10 +62,11 @@ def _problem(replica: NodeState, primary: NodeState) -> _Problem | None:
     if not view.primary_link_up:
         hint = "look at its log: password (masterauth), network, or a full sync that never ends"
         return "replica-link-down", f"has lost the link to its primary {primary.seat}", hint
+    hint = f"wait; if it persists, see its log and the network; then: shardwright verify {ENVIRONMENT}"
     if view.syncing:
-        return "replica-out-of-sync", "is still copying", "wait and verify again"
+        return "replica-out-of-sync", "is still copying", hint
     if (lag := lag_of(replica, primary)) > LAG_LIMIT:
-        return "replica-out-of-sync", f"is {lag:,} bytes behind", "wait and verify again"
+        return "replica-out-of-sync", f"is {lag:,} bytes behind", hint
     if lacks_keys(replica, primary):
         counts = f"{view.keys:,} of its {primary.view.keys:,} keys"
         return (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.domain_losses import owner_count, owners_gone, votes_missing
 from shardwright.modes.cluster.silence_remedies import remedy
@@ -32,7 +33,7 @@ def membership(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             Severity.ERROR,
             topology.name,
             "the nodes disagree on members, primaries or slot owners",
-            "wait for a node timeout and verify again; if they still disagree, compare CLUSTER NODES on the nodes",
+            f"after a node timeout: shardwright verify {ENVIRONMENT}  If it persists, compare their CLUSTER NODES",
         )
 
 
@@ -114,7 +115,7 @@ def _acquaintance(topology: Topology, state: ClusterState) -> Iterator[Finding]:
                 "link-down",
                 (others & seen.cut) - seen.misplaced,
                 "has no working bus link to",
-                "check that the bus port is open in both directions",
+                f"open the bus port in both directions; then: shardwright verify {ENVIRONMENT}",
             ),
         ):
             if ids:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.modes.cluster.observation import Role
@@ -77,7 +78,7 @@ def _quotas(topology: Topology, state: ClusterState) -> Iterator[Finding]:
                 Severity.WARNING,
                 shard.name,
                 message,
-                "run a deploy at a quiet time: it moves slots until the quotas match",
+                f"shardwright plan {ENVIRONMENT}  shows what would move; then deploy at a quiet time",
             )
 
 
@@ -88,5 +89,9 @@ def _epochs(state: ClusterState) -> Iterator[Finding]:
             who = ", ".join(str(node.seat) for node in owners if node.view.myself.epoch == epoch)
             message = f"{count} primaries share configuration epoch {epoch}"
             yield Finding(
-                "epoch-shared", Severity.WARNING, who, message, "the nodes resolve this themselves; verify again"
+                "epoch-shared",
+                Severity.WARNING,
+                who,
+                message,
+                f"the nodes resolve this themselves; a little later: shardwright verify {ENVIRONMENT}",
             )

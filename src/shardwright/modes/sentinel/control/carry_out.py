@@ -17,6 +17,7 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
+from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
 from shardwright.modes.replication.control.read_restart_needs import RestartNeeds
 from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
@@ -124,15 +125,17 @@ class PhaseRunner:
                 return
             waited = clock.now() - started
             if waited > phase.limit:
-                raise self._timed_out(phase, lacking, detail)
+                raise self._timed_out(phase, lacking, detail, state)
             self._tell(phase, Moment.WAITING, detail)
             clock.sleep(min(0.1 + waited / 10, 0.3))
 
-    def _timed_out(self, phase: Phase, lacking: Mapping[Seat, str], detail: str) -> ApplyError:
+    def _timed_out(self, phase: Phase, lacking: Mapping[Seat, str], detail: str, state: State) -> ApplyError:
         self._tell(phase, Moment.FAILED, detail)
         text = f"'{phase.name}' did not finish within {phase.limit:.0f} s: {detail}"
-        error = ApplyError("wait-timed-out", text, hint="look at the logs of those named above; then run again")
-        supervisor = self.context.supervisor
+        error, supervisor = ApplyError("wait-timed-out", text, hint=LOOK_CLOSER), self.context.supervisor
+        if found := disk_cause(state.servers, supervisor):
+            code, cause, hint = found
+            error = ApplyError(code, f"{text}\nlikely cause: {cause}", hint=hint)
         return error if supervisor is None else restart_error(phase, lacking, error, supervisor)
 
     def _tell(self, phase: Phase, moment: Moment, detail: str = "") -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from shardwright.errors import ShardwrightError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts import preflight
 from shardwright.platforms.hosts.changes import binary_changed
@@ -20,7 +21,7 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.stale_mounts import stale_errors
 from shardwright.spec.model import HostSpec
 
-START_HINT = "run a deploy: it starts it"
+START_HINT = f"shardwright deploy {ENVIRONMENT}  starts it"
 RESTART_HINT = "a deploy restarts it safely; any other restart changes its program, too"
 
 

@@ -74,11 +74,20 @@ class HostsSupervisor:
 
     def last_words(self, node: Seat) -> str:
         """See `ports.Supervisor.last_words`."""
+        return self._read(node, restarts.last_line_script)
+
+    def free_space(self, node: Seat) -> int | None:
+        """See `ports.Supervisor.free_space`."""
+        kib = self._read(node, restarts.free_space_script)
+        return int(kib) * 1024 if kib.isdecimal() else None
+
+    def _read(self, node: Seat, script: Callable[[Instance], str]) -> str:
+        """What a script prints on the host of this server; empty if it can't be run."""
         try:
             for look in self._looks():
                 for instance in restarts.instances_at(look.blueprint, [node]):
-                    output = self._shell.read(look.host, restarts.last_line_script(instance), seconds=LOOK_SECONDS)
-                    return " ".join(output.lines)
+                    output = self._shell.read(look.host, script(instance), seconds=LOOK_SECONDS)
+                    return " ".join(line for line in output.lines if not line.startswith("login\t"))
         except ShardwrightError:
             pass  # the caller reports its error without these lines
         return ""

@@ -87,3 +87,7 @@ class PodSupervisor:
             return self._api.text(self._api.path("Pod", node.name, "log"), container=SERVER, tailLines="5")
         except ShardwrightError:  # there is no log yet, or we lack the right to read it
             return ""
+
+    def free_space(self, node: Seat) -> int | None:  # noqa: ARG002
+        """See `ports.Supervisor.free_space`. Unknown: pods are not asked."""
+        return None

@@ -1,0 +1,43 @@
+"""Finds out whether a disk is the reason why a wait timed out.
+
+A server reports only failed snapshots and append-only files. A replica that has no room for a full copy reports
+nothing: it starts the copy again and again. So its host is asked, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from shardwright.model.seat import Seat
+from shardwright.model.wording import size
+from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.ports import Supervisor
+from shardwright.server.limits import disk_hint
+
+ASKED = 6
+"""Servers whose hosts are asked, one after the other."""
+LOOK_CLOSER = (
+    "see the logs of those named above, and whether their disks are full (df -h); then run the same command again"
+)
+"""What to do after a wait whose cause is unknown."""
+
+
+def disk_cause(servers: Mapping[Seat, ObservedServer], supervisor: Supervisor | None) -> tuple[str, str, str] | None:
+    """The code, the cause and the hint, if a server can't write or a replica has no room; else None."""
+    for seat, server in servers.items():
+        if server.failing:
+            words = f"{seat} can't write to its disk ({', '.join(server.failing)})"
+            return "persistence-failing", words, disk_hint(server.failing)
+    if supervisor is None:
+        return None
+    data = max((server.load.memory for server in servers.values()), default=0)
+    for seat in [seat for seat, server in servers.items() if not server.primary_link_up][:ASKED]:
+        free = supervisor.free_space(seat)
+        if free is not None and free < data:
+            words = f"the disk of {seat} is too full for a copy: {size(free)} are free, a primary has {size(data)} in memory"
+            return (
+                "disk-full",
+                words,
+                "make room on the disk of its data directory (df -h); then run the same command again",
+            )
+    return None
