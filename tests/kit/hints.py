@@ -65,7 +65,7 @@ class Project:
         return [server for server in every if not role or server.role()[0] == role]
 
     def setting(self, name: str) -> set[str]:
-        return {server.config_get(name)[name] for server in self.servers()}
+        return {str(server.config_get(name)[name]) for server in self.servers()}
 
     def client(self) -> redis.RedisCluster:
         return redis.RedisCluster("127.0.0.1", self.ports[0], decode_responses=True)
