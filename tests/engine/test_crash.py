@@ -10,9 +10,8 @@ import time
 from pathlib import Path
 
 import pytest
-import redis
-from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, wait_for
-from tests.kit.local_cluster import little_memory
+from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, text, wait_for
+from tests.kit.oom_killer import kill_for_memory
 from tests.kit.releases import releases
 from tests.kit.servers import bundled_binary
 from tests.kit.write_gap import gap_of
@@ -76,8 +75,7 @@ def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) ->
 def test_a_kill_for_lack_of_memory_and_a_majority_that_is_gone(tmp_path: Path) -> None:
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
         made.write(1)
-        with little_memory(made.pid(1), 16 << 20), pytest.raises(redis.ConnectionError):
-            made.client(1).set("{a1}large", "x" * (64 << 20))
+        kill_for_memory(made.pid(1), made.client(1), "{a1}large")
         assert TAKEN in made.start(1)
         assert made.lost() == 0
         made.settle()
@@ -118,6 +116,28 @@ def test_a_replica_that_was_behind_is_not_preferred_to_the_disk(tmp_path: Path, 
         said = made.start(0, 3)
         assert (TAKEN in said) is (kept is SNAPSHOTS)
         assert made.lost([*made.confirmed, *later]) == 0
+
+
+def test_a_primary_without_a_replica_starts_with_what_its_disk_has(tmp_path: Path) -> None:
+    """The replica of member 0 is down. That of member 1 has left for another shard."""
+    with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
+        made.write(0, 500)
+        made.write(1, 500)
+        made.wait_for_files(0, 1)
+        made.kill(3)
+        made.kill(0)
+        assert TAKEN not in made.start(0)
+        made.start(3)
+
+        for number in (4, 5):
+            made.client(number).config_set("cluster-allow-replica-migration", "no")
+        left, other = (text(made.client(n).execute_command("CLUSTER MYID")) for n in (1, 2))
+        made.client(4).execute_command("CLUSTER REPLICATE", other)
+        wait_for(lambda: left not in made.followed(1).values(), "it knows that it has no replica")
+        made.client(1).execute_command("CLUSTER SAVECONFIG")
+        made.kill(1)
+        assert TAKEN not in made.start(1)
+        assert (made.lost(), made.role(0), made.role(1)) == (0, "master", "master")
 
 
 def test_after_a_loss_of_power_everything_comes_up_by_itself(tmp_path: Path) -> None:

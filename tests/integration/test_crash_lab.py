@@ -6,13 +6,16 @@ from contextlib import suppress
 
 import pytest
 import redis
+from tests.kit.blueprint_site import connect
 from tests.kit.clusters import eventually
-from tests.kit.environments import client
+from tests.kit.environments import CANARY, client
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
+from tests.kit.oom_killer import kill_for_memory, pid_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(600)]
 UNIT = "shardwright-trial@6379"
+OOM = "out of memory"
 SLOW_FAILOVER = """\
 persistence: {aof: false, save: ["3600 1"]}
 settings: {cluster-node-timeout: 300000}"""
@@ -36,14 +39,18 @@ def told(host: LabHost, field: str) -> str:
     return ""
 
 
-@pytest.mark.parametrize("words", [f"kill --signal=KILL {UNIT}", f"restart {UNIT}", "reboot"])
+@pytest.mark.parametrize("words", [f"kill --signal=KILL {UNIT}", OOM, f"restart {UNIT}", "reboot"])
 def test_the_replica_takes_over_with_all_confirmed_writes(shard: list[LabHost], words: str) -> None:
     old, heir = sorted(shard, key=lambda host: told(host, "role"))
     keys = {f"{{b}}{n}": words for n in range(500)}
     with client(old.address, 6379).client() as primary:
         assert (primary.mset(keys), primary.wait(1, 4000)) == (True, 1)
     process = told(old, "run_id")
-    old.exec(f"systemctl {words}", check=False)
+    if words == OOM:
+        server = connect(old.address, 6379, CANARY)
+        kill_for_memory(pid_of(old, server), server, "{b}")
+    else:
+        old.exec(f"systemctl {words}", check=False)
     eventually(lambda: told(heir, "role") == "master", "the replica is the primary")
     eventually(lambda: told(old, "run_id") not in ("", process), "the old primary has restarted")
     eventually(lambda: told(old, "master_link_status") == "up", "the old primary follows")

@@ -17,9 +17,11 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.kit.blueprint_site import connect
 from tests.kit.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
-from tests.kit.local_cluster import Local, claimed, little_memory, read_until, wait_for
+from tests.kit.local_cluster import Local, claimed, read_until, wait_for
 from tests.kit.login_writer import knocking
+from tests.kit.oom_killer import kill_for_memory
 from tests.kit.writer import Told, writing
 
 pytestmark = pytest.mark.engine
@@ -689,8 +691,7 @@ def test_a_server_that_the_kernel_killed_for_lack_of_memory_is_named_and_started
     assert server.execute_command("WAIT", 1, 5000) == 1
     name = next(name for name in (f"large-{n}" for n in range(1000)) if sets(server, name, ""))
     others = [client("127.0.0.1", p) for p in local.ports if p != victim]
-    with little_memory(int(local.pids()[local.ports.index(victim)]), 16 << 20), pytest.raises(redis.ConnectionError):
-        server.set(name, "x" * (64 << 20))
+    kill_for_memory(server.info("server")["process_id"], connect("127.0.0.1", victim, CANARY), name)
     wait_for(lambda: sum(o.info("replication")["role"] == "master" for o in others) == 3)
     result = local.run()
     assert result.proved, result
@@ -704,6 +705,26 @@ def test_a_server_that_the_kernel_killed_for_lack_of_memory_is_named_and_started
     assert again.proved, again
     assert local.pids() == before
     assert "oom-killed" not in again.out
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("end", ["kill", "oom"])
+def test_a_deploy_starts_a_crashed_primary_as_replica_of_its_replica(local: Local, end: str) -> None:
+    """Its disk has none of the keys, and the cluster would not replace it before the test gives up."""
+    local.write(local.spec('persistence: {aof: false, save: ["3600 1"]}\nsettings: {cluster-node-timeout: 300000}'))
+    assert local.run().proved
+    server = next(s for s in (connect("127.0.0.1", port, CANARY) for port in local.ports) if sets(s, "{b}", ""))
+    keys, pid = {f"{{b}}{n}": end for n in range(500)}, server.info("server")["process_id"]
+    assert (server.mset(keys), server.wait(1, 8000)) == (True, 1)
+    if end == "oom":
+        kill_for_memory(pid, server, "{b}")
+    else:
+        os.kill(pid, signal.SIGKILL)
+    wait_for(lambda: pid not in local.servers())
+    result = local.run()
+    assert result.proved, result
+    with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as whole:
+        assert whole.mget(keys) == [end] * 500
 
 
 DAMAGED = "settings: {cluster-node-timeout: 2000}\npersistence: "

@@ -13,6 +13,7 @@ import redis
 from tests.integration.test_units_systemd import answers, lay_out, wait_for
 from tests.kit.blueprint_site import connect
 from tests.kit.lab.lab import Lab, LabHost
+from tests.kit.oom_killer import kill_for_memory, pid_of
 from tests.kit.specs import NASTY
 
 from shardwright.app.environment import topology_of
@@ -94,8 +95,24 @@ def test_a_killed_server_comes_back(site: tuple[LabHost, Blueprint, redis.Redis]
     wait_for(lambda: answers(client) and client.info("server")["process_id"] != pid, "the server is back")
 
 
+def await_replica(primary: redis.Redis, replica: redis.Redis) -> None:
+    """Wait until the replica is in step, and both know their roles."""
+    wait_for(lambda: answers(replica) and replica.info("replication").get("master_link_status") == "up", "it follows")
+    node, rows = replica.execute_command("CLUSTER MYID").decode(), primary.execute_command
+    wait_for(
+        lambda: any(row["node_id"] == node and "slave" in row["flags"] for row in rows("CLUSTER NODES").values()),
+        "the primary knows its replica",
+    )
+
+
+def confirm_keys(primary: redis.Redis, tag: str) -> None:
+    """Write 500 keys that the replica has, too."""
+    assert primary.mset({f"{{{tag}}}{n}": n for n in range(500)})
+    assert primary.execute_command("WAIT", 1, 8000) == 1
+
+
 def test_a_killed_or_stopped_primary_is_replaced_by_its_replica(site: tuple[LabHost, Blueprint, redis.Redis]) -> None:
-    """With snapshots only, and the supervisor starts it again after a second: its own disk has none of the keys."""
+    """With snapshots only, and the supervisor starts it again after a second: its own disk lacks the keys."""
     host, found, first = site
     second = connect(host.address, 6380, NASTY)
     host.exec(" && ".join(f"rc-service {i.service} start" for i in found.instances))
@@ -103,24 +120,18 @@ def test_a_killed_or_stopped_primary_is_replaced_by_its_replica(site: tuple[LabH
     first.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16383)
     first.execute_command("CLUSTER MEET", host.address, 6380)
     node = first.execute_command("CLUSTER MYID")
-    rows = "CLUSTER NODES"
     wait_for(
-        lambda: node.decode() in {row["node_id"] for row in second.execute_command(rows).values()},
+        lambda: node.decode() in {row["node_id"] for row in second.execute_command("CLUSTER NODES").values()},
         "the second knows the first by its id",
     )
     second.execute_command("CLUSTER REPLICATE", node)
-    wait_for(lambda: any("slave" in row["flags"] for row in first.execute_command(rows).values()), "it is a replica")
-    wait_for(lambda: second.info("replication")["master_link_status"] == "up", "it is in step")
-    for n in range(500):
-        first.set(f"key:{n}", n)
-    assert first.execute_command("WAIT", 1, 10000) == 1
+    await_replica(first, second)
+    confirm_keys(first, "killed")
     host.exec(f"kill -9 {first.info('server')['process_id']}")
-    wait_for(lambda: answers(first) and first.info("replication")["role"] == "slave", "it is a replica", limit=30)
+    await_replica(second, first)
     assert "has taken over: this server starts as its replica" in host.exec(f"cat {found.instances[0].log}").stdout
     assert second.dbsize() == 500
 
-    wait_for(lambda: first.info("replication")["master_link_status"] == "up", "it is in step")
-    wait_for(lambda: any("slave" in row["flags"] for row in second.execute_command(rows).values()), "the other knows")
     host.exec(f"rc-service {found.instances[1].service} stop", timeout=60)
     assert first.info("replication")["role"] == "master"
     assert first.dbsize() == 500
@@ -128,6 +139,13 @@ def test_a_killed_or_stopped_primary_is_replaced_by_its_replica(site: tuple[LabH
         f"ls {found.instances[0].data}/.shardwright-running {found.instances[1].data}/.shardwright-running", check=False
     )
     assert marks.stdout.split() == [f"{found.instances[0].data}/.shardwright-running"], "one ended in order"
+
+    host.exec(f"rc-service {found.instances[1].service} start")
+    await_replica(first, second)
+    confirm_keys(first, "out of memory")
+    kill_for_memory(pid_of(host, first), first, "large")
+    await_replica(second, first)
+    assert (second.dbsize(), first.dbsize()) == (1000, 1000)
 
 
 def test_the_guard_stops_the_start(site: tuple[LabHost, Blueprint, redis.Redis]) -> None:

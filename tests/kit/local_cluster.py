@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
 from tests.kit.environments import Environment
 from tests.kit.ports import block
 
@@ -92,24 +91,3 @@ def wait_for(what: Callable[[], bool], seconds: float = 60) -> None:
     while not what():
         assert time.monotonic() < end, "not within the limit"
         time.sleep(0.05)
-
-
-MEMORY = Path("/sys/fs/cgroup/memory")
-"""Where groups of processes are given less memory than there is (the first version of control groups, as root)."""
-
-
-@contextmanager
-def little_memory(pid: int, more: int) -> Iterator[None]:
-    """The process may use so many bytes more than now, and is killed by the kernel beyond that."""
-    group = MEMORY / f"shardwright-test-{pid}"
-    try:
-        group.mkdir()
-    except OSError as error:
-        pytest.skip(f"no group of processes with a limit can be made here: {error}")
-    try:
-        (group / "memory.limit_in_bytes").write_text(str(more))
-        (group / "cgroup.procs").write_text(str(pid))
-        yield
-    finally:
-        wait_for(lambda: not (group / "cgroup.procs").read_text())
-        group.rmdir()

@@ -1,0 +1,53 @@
+"""Lets the kernel's OOM killer end a server. It needs root, and the first version of control groups."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+import redis
+from tests.kit.lab import LabHost
+from tests.kit.local_cluster import wait_for
+
+MEMORY = Path("/sys/fs/cgroup/memory")
+
+
+def kill_for_memory(pid: int, server: redis.Redis, key: str) -> None:
+    """Give a server 16 MiB more than it has, and send it 64 MiB. The kernel must count the kill.
+
+    Args:
+        pid: its process on this machine. A process that replaces it has no limit.
+        server: a client that does not retry.
+        key: a key that the server owns.
+    """
+    group = MEMORY / f"shardwright-test-{pid}"
+    try:
+        group.mkdir()
+    except OSError as error:
+        pytest.skip(f"no group of processes with a limit can be made here: {error}")
+    processes = group / "cgroup.procs"
+    try:
+        (group / "memory.limit_in_bytes").write_text(str(16 << 20))
+        (group / "memory.swappiness").write_text("0")
+        processes.write_text(str(pid))
+        with pytest.raises(redis.ConnectionError):
+            server.set(key, "x" * (64 << 20))
+        counts = dict(line.split() for line in (group / "memory.oom_control").read_text().splitlines())
+        assert int(counts["oom_kill"]) > 0, "the server has ended for another reason"
+    finally:
+        wait_for(lambda: not processes.read_text())
+        group.rmdir()
+
+
+def pid_of(host: LabHost, server: redis.Redis) -> int:
+    """The process on this machine of a server in the lab. The host knows it by another number."""
+    space, inner = os.readlink(f"/proc/{host.machine.leader()}/ns/pid"), server.info("server")["process_id"]
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            named = re.search(rf"(?m)^NSpid:.*\t{inner}$", (process / "status").read_text())
+            if named and os.readlink(process / "ns/pid") == space:
+                return int(process.name)
+    raise LookupError(f"{host.name} has no process {inner}")
