@@ -81,7 +81,7 @@ def outage(hosts: list[LabHost], verb: str) -> float:
     tag, value = TAGS[verb], str(time.monotonic_ns()).encode()
     old, heir = members(hosts, tag)
     keys, process = {f"{tag}{n}": value for n in range(500)}, told(old, "run_id")
-    with client(old).client() as primary:
+    with client(old) as primary:
         if (primary.mset(keys), primary.wait(1, 8000)) != (True, 1):
             raise BenchmarkError(f"{heir.name} did not confirm the keys")
 
