@@ -7,6 +7,7 @@ A test follows a hint if it gives the code to `advised` or `Case` of `tests/kit/
 from __future__ import annotations
 
 import ast
+import fnmatch
 import re
 
 from tests.unit.report.printed_texts import ROOT, hints
@@ -30,9 +31,9 @@ ELSEWHERE = {
 NOT_FOLLOWED = {
     "the command only shows more, or checks again after a repair by hand": """
         adopt-members-together adopt-slots-uneven backup-damaged backup-drill-failed backup-incomplete
-        backup-not-deleted backup-slots-moved backup-unsigned canary-refused command-unanswered drill-not-read-back
-        drill-not-survivable epoch-shared link-down replica-out-of-sync replication-password restore-failed
-        sentinels-unsettled slots-uneven snapshot-not-sent storage-not-timed storage-slow storage-unfit views-differ
+        backup-not-deleted backup-slots-moved backup-unsigned canary-refused command-unanswered
+        epoch-shared link-down replica-out-of-sync replication-password restore-failed
+        sentinels-unsettled slots-uneven snapshot-not-sent views-differ
         wait-timed-out""",
     "it names an option, and only the user knows the value or whether to leave it out": """
         adopt-member-silent adopt-no-view ansible-group-unknown ansible-missing backup-encrypted backup-not-scheduled
@@ -49,11 +50,6 @@ NOT_FOLLOWED = {
         bundle-arch bundle-download bundle-incomplete bundle-manifest bundle-missing bundle-no-keyring
         bundle-no-mirror bundle-no-suite bundle-no-version bundle-not-included bundle-other-product
         bundle-release-expired bundle-unsigned bundle-version bundles-unlike engine-without-tls setting-refused-by-build""",
-    "it is a hint for Kubernetes": """
-        adopt-pods adopted-pods-missing drift-node drift-object drift-restart hosts-only node-no-containerd object-of-another
-        pod-down pods-missing service-missing volume-of-another""",
-    "it needs several hosts, or NFS": """
-        *-loss-fatal data-dir-moved drill-not-broken drill-not-mended mount-in-use no-server-for-shard storage-stale""",
     "it needs Sentinels, TLS, passwords or exporters, which the cluster of that test does not have": """
         password-files restore-needs-password role-differs sentinel-counts sentinel-idle sentinel-option
         sentinels-disagree sidecar-stopped tls-changed tls-expires-soon tls-not-changed tls-not-loaded tls-other-ca
@@ -77,7 +73,7 @@ def test_no_hint_with_a_command_is_forgotten() -> None:
     followed = read_by_tests() | set(" ".join(ELSEWHERE.values()).split())
     excused = set(" ".join(NOT_FOLLOWED.values()).split())
     assert len(to_type) > 100
-    assert to_type - followed == excused
+    assert {code for code in to_type if not fnmatch.filter(followed, code)} == excused
     assert followed <= catalogue().keys()
 
 

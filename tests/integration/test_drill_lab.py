@@ -9,7 +9,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from tests.kit.clusters import eventually
 from tests.kit.environments import ROOT, client
+from tests.kit.hints import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
 
@@ -126,6 +128,26 @@ def test_a_host_without_a_firewall_tool_is_refused_and_not_changed(cluster: Depl
     assert "h2 (" in done.err
     assert [left(host) for host in cluster.hosts] == [""] * 6
     assert cluster.run("verify").code == 0
+
+
+@pytest.mark.long
+def test_a_host_without_a_firewall_tool_can_still_lose_a_server(cluster: Deployed) -> None:
+    done = cluster.run("drill", "--data", "confirm_drill=trial", "--data", "drill=host", "--data", "drill_target=h2")
+    done = cluster.shardwright(*shlex.split(advised("drill-not-broken", done.err, "shardwright"))[1:])
+    assert (done.code, "drill-whole-again" in done.out) == (0, True), done
+
+
+@pytest.mark.long
+def test_two_primaries_in_one_zone_are_parted_as_the_hint_says(cluster: Deployed) -> None:
+    def zones() -> list[str]:
+        return sorted(h.zone for h in cluster.hosts if client(h.address, 6379).role()[0] == "master")
+
+    replica = next(server for h in cluster.hosts if (server := client(h.address, 6379)).role()[0] == "slave")
+    replica.execute_command("CLUSTER FAILOVER", "TAKEOVER")
+    eventually(lambda: len(found := zones()) == 3 and len({*found}) == 2, "one zone has two of three primaries")
+    said = cluster.shardwright("verify", ".").out
+    done = cluster.shardwright(*shlex.split(advised("zone-loss-fatal", said, "shardwright"))[1:])
+    assert (done.proved, zones()) == (True, ["a", "b", "c"]), done
 
 
 def test_a_cut_ends_by_itself_if_the_drill_is_killed(cluster: Deployed, tmp_path: Path) -> None:

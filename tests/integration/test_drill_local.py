@@ -12,7 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import redis
 from tests.kit.environments import CANARY, ROOT, client
+from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed, read_until, wait_for
 
 pytestmark = pytest.mark.engine
@@ -67,7 +69,8 @@ def test_drills_end_with_everything_as_it_was(local: Local) -> None:
     assert f"confirm_drill={local.name}" in refused.err
     one_host = local.run("drill", "--data", f"confirm_drill={local.name}", "--data", "drill=host")
     assert one_host.code == 4, one_host
-    assert "[drill-not-survivable]" in one_host.err
+    checked = local.shardwright(*shlex.split(advised("drill-not-survivable", one_host.err, "shardwright"))[1:])
+    assert "would not survive the loss of host here" in checked.out, checked
     assert local.pids() == before
 
     done = local.run("drill", "--data", f"confirm_drill={local.name}", "--data", "drill_target=shard-2")
@@ -101,6 +104,28 @@ def test_an_interrupted_drill_repairs_the_fault_before_it_ends(local: Local) -> 
     left = drill_keys(local)
     assert all(0 < ttl <= 3600 for ttl in left.values()), left
     assert local.run().proved
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_keys_that_a_cluster_refuses_to_read_are_not_called_lost(tmp_path: Path) -> None:
+    """Another shard loses both members during the drill. So the servers that are left answer CLUSTERDOWN."""
+    with claimed(tmp_path) as local:
+        local.write(local.spec(FASTER))
+        assert local.run().proved
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as whole:
+            pids = [node.redis_connection.info()["process_id"] for node in whole.nodes_manager.slots_cache[16_383]]
+        words = ("--data", f"confirm_drill={local.name}")
+        process = local.start("drill", *words, "--data", "drill_target=shard-1")
+        read_until(process, "lose the server")
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+        said = "".join(process.communicate(timeout=400))
+        assert "drill-writes-lost" not in said, said
+        deployed = local.shardwright(*shlex.split(advised("drill-not-read-back", said, "shardwright"))[1:])
+        assert deployed.proved, deployed
+        again = local.run("drill", *words)
+        assert (again.code, "drill-nothing-lost" in again.out) == (0, True), again
 
 
 def test_a_host_repairs_itself_if_the_drill_is_killed(local: Local, tmp_path: Path) -> None:

@@ -18,6 +18,7 @@ import pytest
 import redis
 from tests.kit.ansible_runs import BIN
 from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
+from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand, wait_for
@@ -124,7 +125,12 @@ def test_drift_and_status_say_what_others_did_and_why_a_pod_is_missing(pods: Pod
         ("drift-restart", name),
         ("pod-down", name),
     }
-    deploy(pods, allow="takes-over-fields")
+    said = pods.run("drift")[1]
+    typed = advised("drift-object", said, "shardwright")
+    assert typed == advised("drift-restart", said, "shardwright")
+    consent = advised("takes-over-fields", pods.types(typed)[1], "--data")
+    code, said = pods.types(f"{typed} {consent}")
+    assert (code, "ErrImageNeverPull" in pods.kubectl("get", "pods")) == (0, False), said
     code, said = pods.run("drift")
     assert code == 0, said
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.environments import CANARY
+from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, wait_for
 from tests.kit.sentinel_pods import MODE, SentinelPods
@@ -52,9 +53,10 @@ def deploy(pods: Pods, *words: str) -> None:
     assert code == 0, said
 
 
-def refused(pods: Pods, owner: str) -> None:
+def refused(pods: Pods, owner: str) -> str:
     code, said = pods.run("deploy")
     assert (code != 0, f"has the data of {owner}" in said, " ".join(CONSENT) in said) == (True, True, True), said
+    return said
 
 
 def files(disks: Path) -> dict[Path, bytes]:
@@ -81,9 +83,9 @@ def test_a_lost_cluster_comes_back_under_another_name(kubernetes: KubernetesClus
         copy_as_after_a_power_cut(first, left, 2)
     with on_disks(kubernetes, left, "cache", SHARDS) as pods:
         before = files(left)
-        refused(pods, f"{old.space}/lost-shard-")
+        said = refused(pods, f"{old.space}/lost-shard-")
         assert files(left) == before
-        deploy(pods, *CONSENT)
+        deploy(pods, *advised("volume-of-another", said, "--data").split())
         assert lost_writes(pods.address(), KEYS) == 0
 
         # The consent is over: the volume of a neighbor is refused.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import shlex
 import signal
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.environments import SHARDWRIGHT
+from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster, KubernetesLab
 from tests.kit.kubernetes.node_ssh import ssh_to_nodes
 
@@ -51,10 +53,14 @@ def test_the_bundled_engine_reaches_nodes_by_ssh_and_runs_without_a_registry(
         lab.node("n3").exec("sh", "-c", f"echo always >{pages}")
         words = [str(SHARDWRIGHT), "drift", str(file), "--json"]
         drift = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=100)
+        told = subprocess.run(words[:-1], cwd=tmp_path, capture_output=True, text=True, timeout=100)
+        typed = [str(SHARDWRIGHT), *shlex.split(advised("drift-node", told.stdout, "shardwright"))[1:]]
+        mended = subprocess.run(typed, cwd=tmp_path, capture_output=True, text=True, timeout=200)
 
     assert first.returncode == again.returncode == 0, f"{first.stdout}\n{first.stderr}\n{again.stderr}"
     rows = json.loads(drift.stdout)["drift"]
     assert [row["subject"] for row in rows if row["code"] == "drift-node"] == ["n3"], drift.stdout
+    assert (mended.returncode, lab.node("n3").exec("cat", pages).stdout) == (0, "madvise\n"), mended.stderr
     for node in lab.nodes:
         images = node.exec("ctr", "-n=k8s.io", "images", "list").stdout.splitlines()
         assert [("pinned=pinned" in line) for line in images if line.startswith("shardwright.invalid/valkey")] == [True]

@@ -82,6 +82,16 @@ class Pods:
         assert CANARY not in said
         return process.returncode, said
 
+    def types(self, line: str) -> tuple[int, str]:
+        """Run a line in a shell that has shardwright, pyinfra and the deployer's kubectl. Returns exit code and output."""
+        programs = f"{SHARDWRIGHT.parent}:{Path(self.lab.kubectl_command()[0]).parent}:{os.environ['PATH']}"
+        own = {"PATH": programs, "KUBECONFIG": "deployer.kubeconfig", "SHARDWRIGHT_PASSWORD": CANARY}
+        words = ["sh", "-c", f"({line}) 2>&1 </dev/null"]
+        done = subprocess.run(
+            words, cwd=self.directory, env={**os.environ, **own}, capture_output=True, text=True, timeout=300
+        )
+        return done.returncode, done.stdout
+
     def kubectl(self, *words: str) -> str:
         """Run kubectl in this namespace as the administrator. Returns its output."""
         return self.lab.kubectl(f"--namespace={self.space}", *words)

@@ -33,7 +33,7 @@ from shardwright.spec.scaffold import refuse_existing, write_pair
 from shardwright.spec.security import ask_for
 
 MAX_PASSWORD_FILE = 4_096
-_POD = re.compile(r"\.(svc|pod)(\.|$)")
+_POD = re.compile(r"([^.]*)\.(svc|pod)(\.|$)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,8 +181,8 @@ def _door(address: str) -> tuple[str, int]:
     host, colon, port = address.rpartition(":")
     if not colon or not host.strip("[]") or not port.isdecimal() or not 0 < int(port) < 65_536:
         raise _wrong("adopt-address", ascii(address)[:80], "HOST:PORT", "for example  10.0.0.1:6379")
-    if _POD.search(host):
-        hint = "for example  shardwright adopt app=redis"
+    if inside := _POD.search(host):
+        hint = f"for example  shardwright adopt app=redis --namespace {inside[1]}"
         raise _wrong("adopt-pods", f"{address}, a name inside Kubernetes", "the labels of the pods", hint)
     return host.strip("[]"), int(port)
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
+from shardwright.model.option_words import for_environment
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
@@ -160,8 +161,9 @@ def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple
 
     with host_access(environment) as access:
         found = run_parallel(lambda host: measure_host(access, host), environment.spec.hosts)
-    fsync = fsync_of(environment.spec)
-    return tuple((state, (*judge(state, fsync), *outage(state))) for states in found for state in states)
+    fsync, worded = fsync_of(environment.spec), for_environment(environment.place)
+    judged = ((state, (*judge(state, fsync), *outage(state))) for states in found for state in states)
+    return tuple((state, tuple(replace(f, hint=worded(f.hint)) for f in findings)) for state, findings in judged)
 
 
 @contextmanager

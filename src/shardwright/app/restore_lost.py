@@ -89,7 +89,7 @@ def restore_lost(session: Session, context: RunContext, source: SetReader) -> tu
 
 def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
     assert isinstance(session.mode, ClusterMode)
-    made = plan_refill(session.mode.topology, context, partial(_has_keys, source, session.options.server))
+    made = plan_refill(session.mode.topology, context, partial(_shards_with_keys, source, session.options.server))
     if made.shards:
         _require_slots(source, reduce(or_, (shard.slots for shard in made.shards)))
         restore.require_memory(session, source.backup.shards, made.shards, context.transport)
@@ -110,16 +110,17 @@ def _require_slots(source: SetReader, slots: SlotSet) -> None:
         raise PlanError("backup-damaged", f"{source.folder} lacks the lost slots {lacking}", hint=hint)
 
 
-def _has_keys(source: SetReader, server: Path | None, slots: SlotSet) -> bool:
-    """Whether the backup has keys in these slots. Its manifest can't tell: it counts no keys that expire."""
+def _shards_with_keys(source: SetReader, server: Path | None, slots: SlotSet) -> list[str]:
+    """The shards of the backup with keys in these slots. Its manifest can't tell: it counts no keys that expire."""
     _require_slots(source, slots)
+    found = []
     with local_engine(server) as program:
         for snapshot in source.backup.shards:
             if wanted := snapshot.slots & slots:
                 with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
                     if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
-                        return True
-    return False
+                        found.append(snapshot.shard)
+    return found
 
 
 def _write(

@@ -70,13 +70,11 @@ def read(
         return
     if not run.hosts and run.command in (Command.REMOVE, Command.PRUNE, Command.DRILL):
         text = f"{run.command} by pyinfra is for hosts, but this environment has pods"
-        removes = run.command is Command.REMOVE
-        hint = (
-            f"shardwright remove {run.environment.place}  removes pods"
-            if removes
-            else "choose an environment that has hosts"
-        )
-        raise PlanError("hosts-only", text, hint=hint)
+        hints = {
+            Command.REMOVE: f"shardwright remove {run.environment.place}  removes pods",
+            Command.DRILL: f"shardwright drill {run.environment.place}  deletes pods by force",
+        }
+        raise PlanError("hosts-only", text, hint=hints.get(run.command, "choose an environment that has hosts"))
     _refuse_order(words)
     _refuse_limits(words, inventory, limit)
     plan = given.get("plan")

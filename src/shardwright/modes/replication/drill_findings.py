@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 
 from shardwright.errors import PlanError
 from shardwright.model.drill import DrillOutcome, ShardWrites
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 
 LEAST_WRITES = 50
@@ -80,7 +81,7 @@ def _shard(told: ShardWrites, outcome: DrillOutcome) -> Finding:
     gaps = f"at most {told.gap:.2f} s without an acknowledged write and {told.read_gap:.2f} s without a read"
     text = f"{counts}; {gaps}, at one write in {outcome.interval * 1000:g} ms"
     if told.lost is None:
-        hint = "run verify, and look for the keys when the shard is served again"
+        hint = f"shardwright deploy {ENVIRONMENT}  starts the servers that are down; then drill again"
         return Finding("drill-not-read-back", Severity.ERROR, told.shard, f"{text}; they could not be read back", hint)
     if told.lost == 0:
         return Finding("drill-nothing-lost", Severity.INFO, told.shard, f"{text}; no acknowledged write is lost")

@@ -141,7 +141,7 @@ def _undeclared(topology: Wanted, node: Seat, view: ObservedServer, file: Config
 def _outdated(topology: Wanted, node: Seat, view: ObservedServer, start: StartState) -> Iterator[Drift]:
     """A server that a deploy would restart. Changes in its file that were also made at runtime need no restart."""
     if reasons := reasons_by_host(topology, view, start, view.settings):
-        hint = "run a deploy: it restarts servers that need it, if that is safe"
+        hint = f"shardwright deploy {ENVIRONMENT}  restarts it, if that is safe"
         wanted, found = "started with the current files", "; ".join(reasons)
         yield Drift("drift-restart", Truth.SERVICE, node.name, "its start", wanted, found, Fix.RESTART, hint)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts.blueprint import Mount
 from shardwright.platforms.hosts.preflight import LEAST_FREE_KIB
@@ -18,6 +19,7 @@ from shardwright.spec.mounts import StorageUse
 SLOW = {"always": (0.010, 0.020), "everysec": (0.100, 1.0)}
 """By `persistence.fsync`: seconds of the 99th percentile above which data storage is slow, and too slow."""
 LEAST_FILES = 1_000
+_CHECK = f"shardwright storage check {ENVIRONMENT}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,9 +106,8 @@ def judge(state: StorageState, fsync: str) -> Iterator[Finding]:
     limits = SLOW.get(fsync) if data else None
     if limits and state.sync is None and not state.faults:
         text = f"{where}: the latency of synced writes is unknown, because the host's dd does not print it"
-        yield Finding(
-            "storage-not-timed", Severity.WARNING, state.host, text, "install coreutils there, and check again"
-        )
+        hint = f"install coreutils there, then:  {_CHECK}"
+        yield Finding("storage-not-timed", Severity.WARNING, state.host, text, hint)
     if limits and state.sync and state.sync[1] > limits[0]:
         text = (
             f"{where}: one in 100 synced writes takes {state.sync[1] * 1000:.0f} ms or more; with fsync: {fsync}, clients "
@@ -114,7 +115,7 @@ def judge(state: StorageState, fsync: str) -> Iterator[Finding]:
         )
         severity = Severity.ERROR if state.sync[1] > limits[1] else Severity.WARNING
         hint = "use a faster disk" + (", or persistence: {fsync: everysec}" if fsync == "always" else "")
-        yield Finding("storage-slow", severity, state.host, text, hint)
+        yield Finding("storage-slow", severity, state.host, text, f"{hint}; then:  {_CHECK}")
 
 
 def outage(state: StorageState) -> Iterator[Finding]:

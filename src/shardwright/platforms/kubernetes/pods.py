@@ -7,10 +7,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from shardwright.model.option_words import ENVIRONMENT
+
 Object = Mapping[str, Any]
 HOPELESS = {
     "VolumeOfAnother": "give the pod its own volume (kubectl get pv); or, if the pod that wrote the data is gone for "
     "good, take the data over: --data allow=adopts-volume",
+    "ServiceMissing": f"shardwright deploy {ENVIRONMENT}  creates its Service",
     "ErrImageNeverPull": "load the image onto that node",
     "InvalidImageName": "correct kubernetes.image",
     "CreateContainerConfigError": "kubectl describe pod {pod}",
@@ -32,6 +35,8 @@ SLOW = {
     "FailedBinding": "see the volume and its claim: kubectl get pv,pvc",
 }
 """Reasons that may go away by themselves, and what to check if they don't."""
+_REFUSALS = {"volume-of-another": "VolumeOfAnother", "service-missing": "ServiceMissing"}
+"""The reasons for the codes with which a pod refuses to start its server."""
 _MOUNT = re.compile(r"Mounting arguments:.* (?P<source>\S+) \S+\nOutput: (?P<output>.+)", re.DOTALL)
 
 
@@ -134,8 +139,9 @@ def _why(server: Object, status: Object) -> tuple[str, str]:
         return "OOMKilled", "it used more memory than its limit"
     waiting = state.get("waiting") or {}
     said = (ended.get("message") or "").strip()
-    if "[volume-of-another]" in said:
-        return "VolumeOfAnother", said.removeprefix("shardwright: ").partition("; hint: ")[0]
+    for code, reason in _REFUSALS.items():
+        if f"[{code}]" in said:
+            return reason, said.removeprefix("shardwright: ").partition("; hint: ")[0]
     if "terminated" in state and server.get("restartCount"):
         return "CrashLoopBackOff", said
     if waiting.get("reason") and waiting["reason"] not in ("ContainerCreating", "PodInitializing"):

@@ -61,8 +61,10 @@ class Refill:
         return Phase("restore", tuple(RestoreSlots(s.primary, s.slots) for s in self.shards), Until.LOADED, 0.0)
 
 
-def plan_refill(topology: Topology, context: RunContext, has_keys: Callable[[SlotSet], bool]) -> Refill:
-    """Find the lost slots, and the servers for them. Changes nothing. `has_keys` asks the backup about slots.
+def plan_refill(topology: Topology, context: RunContext, saved_in: Callable[[SlotSet], Sequence[str]]) -> Refill:
+    """Find the lost slots, and the servers for them. Changes nothing.
+
+    `saved_in` names the shards of the backup that have keys in some slots.
 
     Raises:
         ShardwrightError: ``no-shard-left``, ``no-server-for-shard``, or see `refuse_unsafe_state`.
@@ -75,7 +77,7 @@ def plan_refill(topology: Topology, context: RunContext, has_keys: Callable[[Slo
     owners = sorted(seat for seat, node in state.nodes.items() if node.slots)
     if not (owners and (shards := _new_shards(topology, rest))):
         if owners or lost_owners(state) or not _held(rest):
-            _refuse_without_servers(topology.name, rest.uncovered - SlotSet.of(*_held(rest)), owners, has_keys)
+            _refuse_without_servers(topology.name, rest.uncovered - SlotSet.of(*_held(rest)), owners, saved_in)
         return Refill(topology, rest.uncovered)
     seats, usual = [shard.primary for shard in shards], {**state.nodes[owners[0]].view.settings, **wanted}
     slots = Phase("assign slots", tuple(AddSlots(shard.primary, shard.slots) for shard in shards), Until.PREPARED, 20.0)
@@ -150,7 +152,7 @@ def _held(state: ClusterState) -> dict[int, Seat]:
 
 
 def _refuse_without_servers(
-    name: str, slots: SlotSet, owners: Sequence[Seat], has_keys: Callable[[SlotSet], bool]
+    name: str, slots: SlotSet, owners: Sequence[Seat], saved_in: Callable[[SlotSet], Sequence[str]]
 ) -> None:
     """Raise an error if there are keys for these unowned slots, because no server can take them unseen."""
     if not owners:
@@ -159,11 +161,12 @@ def _refuse_without_servers(
             "then restore without loses-shard"
         )
         raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)
-    if slots and has_keys(slots):
+    if slots and (saved := saved_in(slots)):
         text = f"the slots {slots} have no owner, and no shard of cluster.yml has new, empty servers"
+        restores = (f"shardwright restore {ENVIRONMENT} --from DIRECTORY --shard {shard}" for shard in saved)
         hint = (
             "add hosts for one more shard; or let clients see the keys arrive:  "
-            f"shardwright deploy {ENVIRONMENT} --data allow=loses-shard  then restore with --shard"
+            f"shardwright deploy {ENVIRONMENT} --data allow=loses-shard  then  {'  and  '.join(restores)}"
         )
         raise PlanError("no-server-for-shard", text, hint=hint)
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.domain_losses import failovers_for_majority, fatal_domains
@@ -68,8 +69,8 @@ def _finding(topology: Topology, level: str, count: int, lost: tuple[str, ...], 
     message = f"the cluster would not survive the loss of {level} {names}"
     few = f"{count} {level}{'' if count == 1 else 's'}"
     hint = (
-        "bring back what is silent or unlinked, and allow replicas to take over (cluster-replica-no-failover no); then run "
-        "the deploy again: it hands primaries over"
+        "bring back what is silent or unlinked, and allow replicas to take over (cluster-replica-no-failover no); then  "
+        f"shardwright deploy {ENVIRONMENT}  hands primaries over"
         if possible
         else f"use three or more {level}s, and keep each shard's members apart (now: {few})"
     )

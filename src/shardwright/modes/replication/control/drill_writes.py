@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from shardwright.model.drill import DrillTarget, ShardWrites
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
-from shardwright.model.wire import Command, Silence
+from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.control.write_accounting import Writer
 from shardwright.ports import Clock, Fault, Load, Transport
@@ -143,18 +143,18 @@ def read_back(
         lost = len(account.lost)
     keys = [*account.acknowledged, *account.indeterminate, *account.refused]
     removed = _ask_all(primary, "UNLINK", keys, transport) if primary is not None else None
-    left = len(keys) if removed is None or not all(isinstance(reply, int) for reply in removed) else 0
+    left = len(keys) if removed is None else 0
     window = account.window(struck) if lost else None
     counts = (len(account.acknowledged), len(account.refused), len(account.indeterminate))
     return ShardWrites(name, *counts, account.longest_gap, account.longest_read_gap, lost, window), left
 
 
 def _ask_all(seat: Seat, word: str, keys: Sequence[str], transport: Transport) -> list[object] | None:
-    """Send one command for each key. Returns the replies, or None if the server stops answering."""
+    """Send one command for each key. Returns the replies, or None if the server refuses one or stops answering."""
     replies: list[object] = []
     for batch in _batches([(word, key) for key in keys]):
         answer = transport.ask({seat: batch}, timeout=TIMEOUT)[seat]
-        if isinstance(answer, Silence):
+        if isinstance(answer, Silence) or any(isinstance(reply, ReplyError) for reply in answer):
             return None
         replies += answer
     return replies

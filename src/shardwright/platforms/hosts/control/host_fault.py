@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError, merged
-from shardwright.model.drill import DrillTarget
+from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts import drill_script
 from shardwright.platforms.hosts.control.host_access import HostInspection
@@ -75,7 +75,11 @@ class HostFault:
         words = drill_script.failure(output.lines, output.errors)
         if verb == drill_script.STRIKE:
             text = f"{subject(inspection.spec)}: the drill could not start: {words}; the host was repaired"
-            return ApplyError("drill-not-broken", text, hint="a drill of another kind may be possible there")
+            hint = "fix the reported problem"
+            if self._target.kind is not DrillKind.PROCESS:
+                name = self._spec.name
+                hint += f"; or kill only one server:  shardwright drill {ENVIRONMENT} --data confirm_drill={name}"
+            return ApplyError("drill-not-broken", text, hint=hint)
         return ApplyError(
             "drill-not-mended",
             f"{subject(inspection.spec)}: could not be repaired: {words}",

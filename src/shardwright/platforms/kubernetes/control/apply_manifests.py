@@ -100,7 +100,7 @@ def as_applied(api: Api, manifest: Manifest, found: Object | None, *, force: boo
 def _compared(api: Api, manifest: Manifest, force: bool) -> ObjectChange | ShardwrightError | None:
     try:
         found = api.get(manifest.kind, manifest.name)
-        _require_ours(manifest, found)
+        _require_ours(manifest, found, api.namespace)
         size = _other_size(manifest, found)
         wanted = as_applied(api, manifest, found, force=force)
     except ShardwrightError as error:
@@ -113,13 +113,16 @@ def _compared(api: Api, manifest: Manifest, force: bool) -> ObjectChange | Shard
     return ObjectChange(manifest, fields, bool(size)) if fields else None
 
 
-def _require_ours(manifest: Manifest, found: Mapping[str, Any] | None) -> None:
+def _require_ours(manifest: Manifest, found: Mapping[str, Any] | None, namespace: str) -> None:
     """Reject an existing object that was not made by shardwright. Changing it would break what it belongs to."""
     labels = (found or {}).get("metadata", {}).get("labels") or {}
     if found is None or manifest.kind == CLAIM or labels.get("app.kubernetes.io/managed-by") == MANAGER:
         return
     text = f"{manifest} exists already, and somebody else created it"
-    hint = "give your cluster another name in cluster.yml"
+    hint = (
+        "give your cluster another name in cluster.yml; or take over the pods with some label:  "
+        f"shardwright adopt LABEL=VALUE --namespace {namespace}"
+    )
     raise PlanError("object-of-another", text, hint=hint)
 
 

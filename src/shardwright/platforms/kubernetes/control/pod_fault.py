@@ -32,20 +32,23 @@ class PodFault:
         """See `ports.Fault.strike`. The servers get no time to fail over."""
         names = {seat.name for seat in self._target.nodes}
         found = {pod.name: pod.uid for pod in read_pods(self._api, self._cluster).values() if pod.name in names}
-        self._struck = found
         try:
-            self._api.at_once(lambda pod: self._api.delete("Pod", *pod, gracePeriodSeconds=0), found.items())
+            self._api.at_once(lambda pod: self._delete(*pod), found.items())
         except ShardwrightError as error:
             hint = "kubectl delete pod --force  must be allowed to this user"
             raise ApplyError("drill-not-broken", f"{self._target}: {error.message}", hint=hint) from error
         self._changed(f"drill: delete {', '.join(found)} by force")
 
+    def _delete(self, name: str, uid: str) -> None:
+        self._api.delete("Pod", name, uid, gracePeriodSeconds=0)
+        self._struck[name] = uid  # not before: nothing replaces a pod that may not be deleted
+
     def lift(self) -> None:
         """See `ports.Fault.lift`. Waits for the new pods that Kubernetes starts."""
-        if not self._struck:
+        if not (struck := dict(self._struck)):
             return
         try:
-            self._wait.until_running(self._struck, but=self._struck)
+            self._wait.until_running(struck, but=struck)
         except ShardwrightError as error:
             hint = f"fix the reported problem, then  shardwright deploy {ENVIRONMENT}"
             raise ApplyError("drill-not-mended", f"{self._target}: {error.message}", hint=hint) from error

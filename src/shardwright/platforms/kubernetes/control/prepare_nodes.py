@@ -132,7 +132,10 @@ def _judge(node: HostSpec, state: NodeState, image: NodeImage | None) -> None:
     """Reject a node with a problem that we can't fix from here."""
     if image is not None and state.silent:
         text = f"{node.name}: containerd does not answer: {state.silent}"
-        hint = "is this a node of the cluster? With another container runtime, give it the image by hand"
+        hint = (
+            "is this a node of the cluster? With another container runtime:  shardwright image build --out engine.tar  "
+            "then import that on each node, and write the name that it prints into kubernetes.image"
+        )
         raise ObservationError("node-no-containerd", text, hint=hint)
     if image is not None and state.arch not in image.arches:
         text = f"{node.name}: its architecture is {state.arch}, and the bundled engine is for {', '.join(image.arches)}"
