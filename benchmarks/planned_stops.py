@@ -95,7 +95,10 @@ def outage(hosts: list[LabHost], verb: str) -> float:
 
     gap = longest_gap([partial(client, old), partial(client, heir)], f"{tag}gap", ended_and_back, 1)
     if gap > GOAL:
-        print(*(host.exec(f"journalctl -q -o short-precise -u {UNIT} -n 40").stdout for host in (old, heir)), sep="\n")
+        print(
+            *(host.exec(f"journalctl -q -o short-precise -u {UNIT} --since=-2min").stdout for host in (old, heir)),
+            sep="\n",
+        )
     if lost := sum(found != value for found in client(heir).mget(keys)):
         raise BenchmarkError(f"{verb}: {lost} confirmed keys are gone")
     return gap

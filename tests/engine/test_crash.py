@@ -140,6 +140,20 @@ def test_a_primary_without_a_replica_starts_with_what_its_disk_has(tmp_path: Pat
         assert (made.lost(), made.role(0), made.role(1)) == (0, "master", "master")
 
 
+def test_the_flag_nofailover_is_no_failure(tmp_path: Path) -> None:
+    """A first deploy turns elections off for a moment. Peers of a Redis 7.0 still show that for seconds after it."""
+    with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
+        for number in range(6):
+            made.client(number).config_set("cluster-replica-no-failover", "yes")
+        wait_for(lambda: all("nofailover" in row["flags"] for row in made.view(0).values()), "it sees the flags")
+        made.write(0, 500)
+        said = made.control("stop", 0).stderr
+        assert "takes over before this server stops" in said
+        wait_for(lambda: made.role(3) == "master", "the replica is the primary")
+        made.start(0)
+        assert made.lost() == 0
+
+
 def test_after_a_loss_of_power_everything_comes_up_by_itself(tmp_path: Path) -> None:
     """All are killed at once, and /run is empty."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:

@@ -195,7 +195,7 @@ data:
                 if (!slots) next
                 size++
                 if ($1 == me) next
-                if ($3 ~ /myself/ || ($3 !~ /fail|noaddr/ && $8 == "connected")) alive++
+                if ($3 ~ /myself/ || ($3 !~ /,fail|noaddr/ && $8 == "connected")) alive++
                 else { sub(/@.*/, "", $2); gone = gone " " $2 }
             }
             END {
