@@ -19,7 +19,7 @@ UPDATE = "SHARDWRIGHT_UPDATE_GOLDEN=1 scripts/test tests/docs/test_reference.py"
 
 def commands() -> Iterator[str]:
     yield "# Commands\n\nThis is what each command prints with `--help`."
-    yield from help_texts(click.Context(main, info_name="shardwright", terminal_width=110))
+    yield from help_texts(click.Context(main, info_name="shardwright", terminal_width=110, **main.context_settings))
 
 
 def help_texts(context: click.Context) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Each code whose hint has a command or an option is followed by a test, or is listed here with the reason why not.
+"""Each code whose hint has a command or an option is followed by a test.
 
 A test follows a hint if it gives the code to `advised` or `Case` of `tests/kit/hints.py`. For all hints,
 `tests/unit/report/test_hints.py` checks that the parser accepts them.
@@ -7,6 +7,7 @@ A test follows a hint if it gives the code to `advised` or `Case` of `tests/kit/
 from __future__ import annotations
 
 import ast
+import fnmatch
 import re
 
 from tests.unit.report.printed_texts import ROOT, hints
@@ -27,15 +28,6 @@ ELSEWHERE = {
     "integration/test_kubernetes_architectures.py::"
     "test_a_node_with_another_architecture_gets_its_engine_by_the_command_of_the_hint": "node-architecture",
 }
-NOT_FOLLOWED = {
-    "the command only shows more, or checks again after a repair by hand": """
-        drill-not-read-back drill-not-survivable storage-not-timed storage-slow storage-unfit""",
-    "it is a hint for Kubernetes": """
-        adopt-pods adopted-pods-missing drift-node drift-object drift-restart hosts-only node-no-containerd object-of-another
-        pod-down pods-missing service-missing volume-of-another""",
-    "it needs several hosts, or NFS": """
-        *-loss-fatal data-dir-moved drill-not-broken drill-not-mended mount-in-use no-server-for-shard storage-stale""",
-}
 
 
 def read_by_tests() -> set[str]:
@@ -49,9 +41,8 @@ def read_by_tests() -> set[str]:
 def test_no_hint_with_a_command_is_forgotten() -> None:
     to_type = {hint.place for hint in hints() if TO_TYPE.search(hint.words)}
     followed = read_by_tests() | set(" ".join(ELSEWHERE.values()).split())
-    excused = set(" ".join(NOT_FOLLOWED.values()).split())
     assert len(to_type) > 100
-    assert to_type - followed == excused
+    assert {code for code in to_type if not fnmatch.filter(followed, code)} == set()
     assert followed <= catalogue().keys()
 
 
