@@ -149,6 +149,32 @@ def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(made
     assert made.client.master_for("cache").get("greeting") == b"kept"
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["stop", "restart", "reboot"])
+def test_a_primary_hands_over_before_a_planned_stop(lab: Lab, made: Deployment, how: str) -> None:
+    """No Sentinel misses the primary in time, so only a handover can replace it."""
+    old = made.primary()
+    assert old is not None
+    others = [address for address in made.hosts if address != old.address]
+    for address in made.hosts:
+        client(address, 26379).sentinel_set("cache", "down-after-milliseconds", 300_000)
+    with writing(26379, CANARY, host=others[0], name="cache") as told:
+        if how == "reboot":
+            lab.restart(old.name)
+        else:
+            old.exec(["systemctl", how, SERVER], timeout=120)
+        (new,) = [client(address, 6379) for address in others if client(address, 6379).role()[0] == "master"]
+        sets = new.info("commandstats")["cmdstat_set"]["calls"]
+        wait_for(lambda: new.info("commandstats")["cmdstat_set"]["calls"] > sets + 1)
+    print(f"\n{how}: longest time without a write: {told.gap:.2f} s")
+    assert new.mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+    old.exec(["systemctl", "start", SERVER])
+    assert client(old.address, 6379).role()[0] == "slave"
+    assert SENTINEL in old.exec(["systemctl", "show", "-p", "After", SERVER]).stdout
+    again = made.run()
+    assert is_proved(again), again
+
+
 def test_a_replaced_program_restarts_sentinels_and_servers(made: Deployment) -> None:
     """As an upgrade of the package does: the file is another one, and what runs is the deleted one."""
 

@@ -87,6 +87,13 @@ class Deployment(Environment):
         os.kill(pid, signal.SIGKILL)
         wait_for(lambda: not Path(f"/proc/{pid}/cwd").exists())
 
+    def script(self, name: str, verb: str, port: int) -> str:
+        """Run `shardwright-service` or `shardwright-guard`, which must succeed. Returns what it printed."""
+        words = [self.base / f"prefix/{self.name}/shardwright-{name}", verb, str(port)]
+        done = subprocess.run(words, capture_output=True, text=True, timeout=LIMIT, check=False)
+        assert done.returncode == 0, done
+        return done.stdout + done.stderr
+
     def end(self) -> None:
         """End what is left: processes that work in our directory."""
         for entry in Path("/proc").iterdir():
@@ -190,6 +197,32 @@ def test_a_primary_that_died_a_moment_ago_does_not_take_its_replicas_back_in_tim
     assert is_proved(again), again
     assert deployed.primary() != old
     assert [deployed.at(port).exists("k0", "k999") for port in deployed.ports] == [2, 2, 2]
+
+
+def stop_under_a_writer(made: Deployment, ca: Path | None = None) -> None:
+    """Stop the primary, and start it again. No Sentinel misses it in time, so only a handover can replace it."""
+    old, watching = made.primary(), [port + 20_000 for port in made.ports[:3]]
+    for port in watching:
+        made.at(port).sentinel_set("cache", "down-after-milliseconds", 60_000)
+    with writing(watching, CANARY, ca=ca, name="cache") as told:
+        said = made.script("service", "stop", old)
+        assert "has taken over before this server stops" in said
+        (new,) = [port for port in made.ports if port != old and made.at(port).role()[0] == "master"]
+        keys = made.at(new).info("commandstats")["cmdstat_set"]["calls"]
+        wait_for(lambda: made.at(new).info("commandstats")["cmdstat_set"]["calls"] > keys + 1)
+    print(f"\nlongest time without a write: {told.gap:.2f} s")
+    assert made.at(new).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+    for port in watching:  # nobody else can tell the server whom to follow
+        made.script("service", "stop", port)
+    made.script("service", "start", old)
+    wait_for(lambda: made.at(old).info("replication").get("master_link_status") == "up")
+    assert made.at(old).role()[:3] == ["slave", "127.0.0.1", new]
+
+
+def test_a_primary_hands_over_before_it_stops_and_returns_as_a_replica(deployed: Deployment) -> None:
+    stop_under_a_writer(deployed)
+    again = deployed.run()
+    assert is_proved(again), again
 
 
 def test_a_sentinel_that_lost_its_memory_is_told_again(deployed: Deployment) -> None:
@@ -444,5 +477,34 @@ def test_a_primary_that_was_reinstalled_during_an_outage_of_all_empties_no_repli
             done = made.run("cluster", "--data", f"primary=here:{heir}", "--data", "allow=discards-writes")
             assert is_proved(done), done
             assert [made.at(port).get("kept") for port in ports] == ["yes"] * 3
+        finally:
+            made.end()
+
+
+USERS = """\
+users:
+  copy: {role: replication, password: {env: NEXT_PASSWORD}}
+  watch: {role: sentinel, password: {env: NEXT_PASSWORD}}"""
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("engine", ["bundled", "redis"])
+def test_a_handover_with_tls_and_users_needs_no_sentinel_beside_the_primary(tmp_path: Path, engine: str) -> None:
+    with block(4) as ports:
+        made, ca = Deployment(tmp_path, ports), tmp_path / "tls/ca.crt"
+        made.write(made.spec(f"{USERS}\ntls: true\nreplicas: 3", down_after=20).replace("bundled", engine))
+        made.ssl = {"ssl": True, "ssl_ca_certs": str(ca)}
+        try:
+            first = made.run("cluster", "--data", f"primary=here:{ports[3]}")
+            assert (first.code, made.primary()) == (0, ports[3]), first
+            for port in ports[:3]:
+                made.at(port).config_set("replica-priority", 0)
+            assert "NOGOODSLAVE" in made.script("guard", "handover", ports[3])
+            assert made.at(ports[3]).set("paused", "no"), "after a failed handover, writes continue"
+            for port in ports[:3]:
+                made.at(port).config_set("replica-priority", 100)
+            stop_under_a_writer(made, ca)
+            assert "most Sentinels do not name" in "".join(made.script("guard", "handover", port) for port in ports)
         finally:
             made.end()

@@ -1,7 +1,7 @@
 """A client in its own process that writes and reads while a test changes the cluster.
 
     python -m tests.kit.writer PORT HOST [CA]            # any node of a cluster; with a CA file, it uses TLS
-    python -m tests.kit.writer PORT,PORT HOST "" NAME    # Sentinels, and their name for the primary
+    python -m tests.kit.writer PORT,PORT HOST CA NAME    # Sentinels, and their name for the primary
 
 Every write has its own key. The writer stops at a line on standard input, and prints the results as JSON. It does not
 use the package under test.
@@ -82,6 +82,7 @@ def client_of(ports: str, password: str | None, host: str, ca: str, name: str) -
         url = f"rediss://{host}:{ports}?ssl_ca_certs={ca}" if ca else f"redis://{host}:{ports}"
         return redis.RedisCluster.from_url(url, password=password, decode_responses=True)
     given = {"password": password, "socket_timeout": 5, "retry": Retry(NoBackoff(), 0)}
+    given |= {"ssl": True, "ssl_ca_certs": ca} if ca else {}
     sentinels = Sentinel([(host, int(port)) for port in ports.split(",")], sentinel_kwargs=given, **given)
     return sentinels.master_for(name, decode_responses=True)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from tests.unit.sentinel.deployments import A, server
 
 from shardwright.app.adopt_sentinels import sentinel_spec
@@ -45,3 +46,16 @@ def test_a_drill_of_a_host_kills_and_cuts_off_its_sentinel() -> None:
     script = drill_script(STRIKE, blueprint, made.spec, target, 60)
     assert " 26379'\nSW_MATES" in script
     assert "\n26379|shardwright-cache-sentinel@26379" in script
+
+
+@pytest.mark.parametrize(
+    ("manager", "server", "line"),
+    [
+        (ServiceManager.SYSTEMD, "shardwright-cache@.service", "After=shardwright-cache-sentinel@26379.service\n"),
+        (ServiceManager.OPENRC, "shardwright-cache-6379", "after shardwright-cache-sentinel-26379 "),
+    ],
+)
+def test_a_server_stops_before_the_sentinel_of_its_host(manager: ServiceManager, server: str, line: str) -> None:
+    made = environment(standalone())
+    files = made.blueprints.of(made.spec.hosts[0])[manager].files
+    assert [Path(file.path).name for file in files if line in file.content] == [server]

@@ -34,7 +34,10 @@ def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process
         SERVER,
         "server",
         {"client": 0},
-        (ProcessFile("conf", partial(server_configuration, spec, topology), secret=closed),),
+        (
+            ProcessFile("conf", partial(server_configuration, spec, topology), secret=closed),
+            ProcessFile("login", lambda _: _handover_login(spec), secret=closed),
+        ),
         stop=STOP_SECONDS,
         keeps=("replicaof", "slaveof"),
     )
@@ -50,6 +53,18 @@ def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process
     watched = (*alone, sentinel, *exporters(spec, SENTINEL, PORT_DISTANCE))
     watching = {*topology.all_sentinels}
     return {seat: watched if beside(seat, SENTINEL) in watching else alone for seat in topology.all_servers}
+
+
+def _handover_login(spec: ClusterSpec) -> str:
+    """The login of the Sentinels, for the handover before a stop. A server may have no Sentinel beside it."""
+    login = sentinel_login(spec.security)
+    values = {
+        "own": file_quoting.directive,
+        "cluster": spec.name,
+        "user": login.user if login else "",
+        "password": login.password.reveal() if login else "",
+    }
+    return render("server/login.j2", values)
 
 
 def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:

@@ -72,16 +72,17 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
 
 def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     """The files for the service manager, and the log rotation if the journal doesn't have the logs."""
+    sentinels = " ".join(one.instance.service for one in running if one.process.program == "sentinel")
     if site.manager is ServiceManager.SYSTEMD:
         kinds = {one.process.name: one.process for one in running}
         left_alone = f"/etc/needrestart/conf.d/shardwright-{site.spec.name}.conf"
         return (
-            *(_systemd(site, process) for process in kinds.values()),
+            *(_systemd(site, process, sentinels) for process in kinds.values()),
             _file(site, left_alone, "needrestart/cluster.conf.j2", {"cluster": site.spec.name}),
         )
     found = []
     if site.manager is ServiceManager.OPENRC:
-        found += [_openrc(site, one) for one in running]
+        found += [_openrc(site, one, sentinels) for one in running]
     if site.user:
         values = {**_common(site), "pattern": f"{site.paths.log}/*.log"}
         found.append(_file(site, f"/etc/logrotate.d/shardwright-{site.spec.name}", "logrotate/cluster.j2", values))
@@ -105,7 +106,7 @@ def kernel_files(site: Site, kernel: Iterable[KernelSetting]) -> tuple[File, ...
     return (sysctl,)
 
 
-def _systemd(site: Site, process: Process) -> File:
+def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
     """The template unit for all processes of one kind. The instance name is the port."""
     path, name = f"/etc/systemd/system/{_unit(site, process)}@.service", f"/%i.{process.files[0].name}"
     if process.sidecar:
@@ -113,10 +114,11 @@ def _systemd(site: Site, process: Process) -> File:
         return _file(site, path, "systemd/sidecar@.service.j2", values)
     words = "".join(f" {FILTERS['unit_exec'](word)}" for word in process.arguments)
     values = _common(site) | _kind(site, process) | {"arguments": words, "stop": f"{process.stop / 60:g}min"}
-    return _file(site, path, "systemd/node@.service.j2", values | {"config_name": name})
+    values |= {"config_name": name, "sentinel_services": sentinel_services}
+    return _file(site, path, "systemd/node@.service.j2", values)
 
 
-def _openrc(site: Site, one: Running) -> File:
+def _openrc(site: Site, one: Running, sentinel_services: str) -> File:
     paths, instance = site.paths, one.instance
     values = {
         "service": instance.service,
@@ -132,7 +134,7 @@ def _openrc(site: Site, one: Running) -> File:
     path = f"/etc/init.d/{instance.service}"
     if one.process.sidecar:
         return _script(site, path, "openrc/sidecar.j2", _common(site) | values)
-    values |= _launched(site, one) | _kind(site, one.process)
+    values |= _launched(site, one) | _kind(site, one.process) | {"sentinel_services": sentinel_services}
     return _script(site, path, "openrc/node.j2", _common(site) | values)
 
 
