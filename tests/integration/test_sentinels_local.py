@@ -484,7 +484,7 @@ def test_a_primary_that_was_reinstalled_during_an_outage_of_all_empties_no_repli
 USERS = """\
 users:
   copy: {role: replication, password: {env: NEXT_PASSWORD}}
-  watch: {role: sentinel, password: {env: NEXT_PASSWORD}}"""
+  watch: {role: sentinel, password: {file: watch}}"""
 
 
 @pytest.mark.long
@@ -495,9 +495,12 @@ def test_a_handover_with_tls_and_users_needs_no_sentinel_beside_the_primary(tmp_
         made, ca = Deployment(tmp_path, ports), tmp_path / "tls/ca.crt"
         made.write(made.spec(f"{USERS}\ntls: true\nreplicas: 3", down_after=20).replace("bundled", engine))
         made.ssl = {"ssl": True, "ssl_ca_certs": str(ca)}
+        (tmp_path / "watch").touch(0o600)
+        (tmp_path / "watch").write_text(f"{CANARY} of the Sentinels")
         try:
             first = made.run("cluster", "--data", f"primary=here:{ports[3]}")
-            assert (first.code, made.primary()) == (0, ports[3]), first
+            assert first.code == 0, first
+            assert made.primary() == ports[3]
             for port in ports[:3]:
                 made.at(port).config_set("replica-priority", 0)
             assert "NOGOODSLAVE" in made.script("guard", "handover", ports[3])
