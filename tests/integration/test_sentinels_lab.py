@@ -292,6 +292,20 @@ def test_ansible_replaces_the_host_of_the_primary(lab: Lab, made: Deployment) ->
     wait_for(lambda: through_haproxy(new) == "moved")
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("apart", [False, True], ids=["at once", "host by host"])
+def test_a_removal_keeps_the_keys_for_the_next_deploy(made: Deployment, apart: bool) -> None:
+    """Host by host, the primary hands over to a server that is stopped next."""
+    assert is_proved(made.shardwright("apply", ".", "--primary", f"{next(iter(made.hosts.values())).name}:6379"))
+    made.write_everywhere(word := f"removed {apart}")
+    for options in [("--limit", host.name) for host in made.hosts.values()] if apart else [()]:
+        removed = made.run("remove", "--data", "allow=stops-servers", *options)
+        assert removed.code == 0, removed
+    again = made.run()
+    assert is_proved(again), again
+    assert [client(address, 6379).get("greeting") for address in made.hosts] == [word] * 3
+
+
 def test_remove_leaves_nothing(made: Deployment) -> None:
     removed = made.run("remove", "--data", "confirm_data=trial")
     assert removed.code == 0, removed
