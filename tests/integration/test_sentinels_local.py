@@ -208,6 +208,7 @@ def stop_under_a_writer(made: Deployment, ca: Path | None = None) -> None:
         said = made.script("service", "stop", old)
         assert "has taken over before this server stops" in said
         (new,) = [port for port in made.ports if port != old and made.at(port).role()[0] == "master"]
+        assert {int(made.at(port).sentinel_master("cache")["port"]) for port in watching} == {new}
         keys = made.at(new).info("commandstats")["cmdstat_set"]["calls"]
         wait_for(lambda: made.at(new).info("commandstats")["cmdstat_set"]["calls"] > keys + 1)
     print(f"\nlongest time without a write: {told.gap:.2f} s")
