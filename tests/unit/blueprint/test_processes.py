@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from dataclasses import replace
 
@@ -64,10 +65,11 @@ def test_two_processes_of_a_seat_are_two_units_with_two_configurations() -> None
     assert {"/var/lib/shardwright/lab/6379", "/var/lib/shardwright/lab/26379"} <= {d.path for d in found.directories}
 
 
-def test_the_servers_own_files_stay_as_they_are_beside_a_second_process() -> None:
+def test_the_servers_own_files_stay_as_they_are_beside_a_sentinel_but_for_the_order_of_stops() -> None:
+    order = re.compile(r"^# At a shutdown.*\nAfter=.*-sentinel@.*\n", re.MULTILINE)
     for spec in (lab(), staging()):
         alone = blueprint(spec, processes(spec, topology_of(spec)), spec.hosts[0].name, engine_install(spec, BUNDLE))
-        both = {f.path: f for f in with_sentinels(spec).files}
+        both = {f.path: replace(f, content=order.sub("", f.content)) for f in with_sentinels(spec).files}
         assert [f for f in alone.files if f != both.get(f.path)] == []
 
 
