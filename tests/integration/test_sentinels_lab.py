@@ -149,6 +149,32 @@ def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(made
     assert made.client.master_for("cache").get("greeting") == b"kept"
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["stop", "restart", "reboot"])
+def test_a_primary_hands_over_before_a_planned_stop(lab: Lab, made: Deployment, how: str) -> None:
+    """No Sentinel misses the primary in time, so only a handover can replace it."""
+    old = made.primary()
+    assert old is not None
+    others = [address for address in made.hosts if address != old.address]
+    for address in made.hosts:
+        client(address, 26379).sentinel_set("cache", "down-after-milliseconds", 300_000)
+    with writing(26379, CANARY, host=others[0], name="cache") as told:
+        if how == "reboot":
+            lab.restart(old.name)
+        else:
+            old.exec(["systemctl", how, SERVER], timeout=120)
+        (new,) = [client(address, 6379) for address in others if client(address, 6379).role()[0] == "master"]
+        sets = new.info("commandstats")["cmdstat_set"]["calls"]
+        wait_for(lambda: new.info("commandstats")["cmdstat_set"]["calls"] > sets + 1)
+    print(f"\n{how}: longest time without a write: {told.gap:.2f} s")
+    assert new.mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+    old.exec(["systemctl", "start", SERVER])
+    assert client(old.address, 6379).role()[0] == "slave"
+    assert SENTINEL in old.exec(["systemctl", "show", "-p", "After", SERVER]).stdout
+    again = made.run()
+    assert is_proved(again), again
+
+
 def test_a_replaced_program_restarts_sentinels_and_servers(made: Deployment) -> None:
     """As an upgrade of the package does: the file is another one, and what runs is the deleted one."""
 
@@ -264,6 +290,20 @@ def test_ansible_replaces_the_host_of_the_primary(lab: Lab, made: Deployment) ->
         said = client(address, 26379).sentinel_master("cache")
         assert (said["ip"] in made.hosts, said["num-slaves"], said["num-other-sentinels"]) == (True, 2, 2)
     wait_for(lambda: through_haproxy(new) == "moved")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("apart", [False, True], ids=["at once", "host by host"])
+def test_a_removal_keeps_the_keys_for_the_next_deploy(made: Deployment, apart: bool) -> None:
+    """Host by host, the primary hands over to a server that is stopped next."""
+    assert is_proved(made.shardwright("apply", ".", "--primary", f"{next(iter(made.hosts.values())).name}:6379"))
+    made.write_everywhere(word := f"removed {apart}")
+    for options in [("--limit", host.name) for host in made.hosts.values()] if apart else [()]:
+        removed = made.run("remove", "--data", "allow=stops-servers", *options)
+        assert removed.code == 0, removed
+    again = made.run()
+    assert is_proved(again), again
+    assert [client(address, 6379).get("greeting") for address in made.hosts] == [word] * 3
 
 
 def test_remove_leaves_nothing(made: Deployment) -> None:
