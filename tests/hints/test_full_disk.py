@@ -63,7 +63,7 @@ def test_in_a_cluster(tmp_path: Path) -> None:
 
         printed = prints("shardwright apply . --restart", local)
         assert "[disk-full]" in printed, printed
-        assert f"the disk of here:{local.ports[5]} is too full" in printed
+        assert f"the disk of here:{local.ports[5]} may be too full" in printed
         filler.unlink()
         succeeds("shardwright apply . --restart", local)
         assert replica.dbsize() == client("127.0.0.1", replica.info("replication")["master_port"]).dbsize() > 0
@@ -86,6 +86,6 @@ def test_with_sentinels(tmp_path: Path) -> None:
                 replace(context, clock=HastyClock(1_000)), extra_findings=(), saved_plan=None
             )
         assert caught.value.code == "disk-full", caught.value
-        assert f"the disk of here:{machine.ports[2]} is too full for a copy: 0 B are free" in caught.value.message
+        assert f"the disk of here:{machine.ports[2]} may be too full for a copy: 0 B are free" in caught.value.message
         filler.unlink()
         eventually(lambda: machine.at(machine.ports[2]).info()["master_link_status"] == "up", "it has its copy")

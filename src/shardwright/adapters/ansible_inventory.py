@@ -65,7 +65,7 @@ def _listed(inventory: str) -> Mapping[str, Any]:
         raise ApplyError(
             "ansible-inventory-failed",
             f"ansible-inventory found no host in {inventory} ({first})",
-            hint=f"to see all that it says: ansible-inventory -i {shlex.quote(inventory)} --list",
+            hint=f"for the full output: ansible-inventory -i {shlex.quote(inventory)} --list",
         )
     return listed
 

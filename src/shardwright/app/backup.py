@@ -149,7 +149,7 @@ def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSe
         if left:
             plan = plan_backup(session, copier.context.transport)
     text = f"slots or primaries changed during the backup, {TRIES} times in a row"
-    hint = f"wait until nothing changes the cluster, then back up again. To see it: shardwright status {ENVIRONMENT}"
+    hint = f"wait until nothing changes the cluster, then back up again. To check: shardwright status {ENVIRONMENT}"
     raise ApplyError("backup-slots-moved", text, hint=hint)
 
 

@@ -74,4 +74,4 @@ def finish_restore(begun: str) -> str:
     first = begun.partition("; ")[0]
     consent = "" if " --shard " in first else " --allow serves-partial-data"
     command = f"shardwright restore {ENVIRONMENT} --from DIRECTORY/{first}{consent}"
-    return f"finish that restore, with any other options that it had: {command}"
+    return f"finish that restore (add any other options that you used): {command}"

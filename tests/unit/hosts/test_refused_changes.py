@@ -239,7 +239,7 @@ def test_the_data_of_a_stopped_redis_is_not_given_to_valkey_without_consent(
     data = replace(running.data_of("h1:6379"), mark="ours", written="REDIS0010  redis-ver 7.0.15  redis-bits")
     stopped = replace(running, units=(), processes=(), listeners=(), data=(("h1:6379", data),))
     valkey = with_server(blueprint, "valkey", "/usr/bin/valkey-server")
-    assert [hazard.code for hazard in product_switches(valkey, replace(stopped, engine=""))] == ["switches-to-valkey"]
-    assert [*product_switches(blueprint, replace(stopped, engine=""))] == []
-    switched = replace(valkey, engine=replace(valkey.engine, versions="any"))
-    assert [*product_switches(switched, replace(stopped, engine=VALKEY_8))] == [], "its snapshot is only old"
+    other_guard = replace(stopped, paths=tuple((path, replace(file, sha256="0")) for path, file in stopped.paths))
+    assert [hazard.code for hazard in product_switches(valkey, other_guard)] == ["switches-to-valkey"]
+    assert [*product_switches(blueprint, other_guard)] == []
+    assert [*product_switches(valkey, stopped)] == [], "its guard starts Valkey already: the snapshot is only old"

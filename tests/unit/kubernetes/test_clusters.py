@@ -6,6 +6,7 @@ import re
 import subprocess
 from base64 import b64encode
 from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -236,6 +237,8 @@ def test_an_image_that_could_not_read_the_data_is_refused(running: str, wanted: 
         refuse_image_change(pods, wanted, ())
     if "allow" in code:
         refuse_image_change(pods, wanted, ("switches-to-valkey",))
+        with pytest.raises(ShardwrightError, match=code):
+            refuse_image_change([replace(pod, running=False) for pod in pods], wanted, ())
 
 
 def test_running_pods_keep_their_ca_also_if_cluster_yml_names_another_secret() -> None:

@@ -226,7 +226,7 @@ def keep(
     if not stale and not (whole and (not looked or looked.get("unused"))):
         return {"changed": False, "host": host, "done": []}
     loaded = environment.load(Path(spec).resolve())
-    task = _Task(loaded, host, run)
+    task = _Task(loaded, host, run, tuple(CONSENTS))  # it starts nothing
     task.look()
     known = seats_by_name(loaded.servers)
     who = {known[name]: str(node) for name, node in ids.items() if name in known}

@@ -29,7 +29,7 @@ def settled_shards(topology: Topology, state: ClusterState) -> tuple[ShardState,
         faults.append("servers that cluster.yml does not need still own slots")
     if state.silences and not state.nodes:  # nothing is known about shards and slots
         seat, silence = min(state.silences.items())
-        faults = [f"no server gives its view; {seat}: {silence.detail}"]
+        faults = [f"no server gave a usable answer; {seat}: {silence.detail}"]
     if faults:
         hint = f"shardwright deploy {ENVIRONMENT}  until the cluster is proved"
         raise PlanError("slots-unsettled", f"the cluster is not healthy: {'; '.join(faults)}", hint=hint)

@@ -46,8 +46,8 @@ def lacking_rights(silences: Mapping[Seat, Silence]) -> ObservationError | None:
     return ObservationError(
         "user-lacks-rights",
         f"{first}{others}: {words}",
-        hint=f"run on each server: {_grant(words)}  For a user under users in cluster.yml, shardwright deploy "
-        f"{ENVIRONMENT}  does that, if another user may",
+        hint=f"run on each server: {_grant(words)}  If the user is listed under users in cluster.yml,  shardwright "
+        f"deploy {ENVIRONMENT}  restores its rights, provided that another user may run ACL SETUSER",
     )
 
 

@@ -22,7 +22,7 @@ from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint import Blueprint, BundleSource, Instance
 from shardwright.platforms.hosts.changes import engine_fits
 from shardwright.platforms.hosts.host_questions import parent
-from shardwright.platforms.hosts.running_instances import is_running, server_process
+from shardwright.platforms.hosts.running_instances import is_running, server_process, sha256_of
 from shardwright.platforms.hosts.state import HostState, ProcessState
 from shardwright.server.config_lines import values_of
 from shardwright.spec.model import ServiceManager
@@ -257,15 +257,16 @@ def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
 def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     """A hazard for each server that would become another product.
 
-    For a stopped server, its snapshot tells. But that may be older than a switch, so it counts only if the server is
-    about to get a new program or its first configuration.
+    For a stopped server, its snapshot tells. But that may be older than a switch, so it counts only if the guard,
+    which names the program, is about to change.
     """
+    guard = next(file for file in blueprint.files if file.path == blueprint.guard)
     for instance in blueprint.servers:
         process = state.process(server_process(instance, state, blueprint.manager))
         data = state.data_of(instance.name)
         if process is not None and is_running(instance, state, blueprint.manager):
             yield from product_switch(instance.name, _running_engine(process)[0], blueprint.engine.product)
-        elif data.mark and (not engine_fits(blueprint, state) or state.path(instance.config).kind != "file"):
+        elif data.mark and state.path(guard.path).sha256 != sha256_of(guard.content):
             yield from product_switch(instance.name, data.writer[0], blueprint.engine.product)
 
 

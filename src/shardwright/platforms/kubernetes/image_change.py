@@ -7,7 +7,7 @@ that restarts with such an image shows whether it works.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from shardwright.engines import Version, blocked
 from shardwright.engines.upgrade_paths import product_switch
@@ -18,7 +18,7 @@ from shardwright.platforms.kubernetes.pods import PodState
 _NAMED = re.compile(r"(?:^|/)(redis|valkey):v?((?:[6-9]|[1-9]\d)\.\d+)\b")
 
 
-def refuse_image_change(pods: Iterable[PodState], image: str, allowed: Collection[str]) -> None:
+def refuse_image_change(pods: Collection[PodState], image: str, allowed: Collection[str]) -> None:
     """Check that `image` can replace those of the running pods. An upgrade that is not finished may be rolled back.
 
     Raises:
@@ -31,5 +31,6 @@ def refuse_image_change(pods: Iterable[PodState], image: str, allowed: Collectio
         if reason := blocked(old[1], Version.parse(old[2]), new[1], Version.parse(new[2])):
             text = f"the pods run {old.string}, and cluster.yml asks for {image}: {reason.reason}"
             raise PlanError(reason.code, text, hint=reason.way.replace("engine.version", "kubernetes.image"))
+    for old in filter(None, map(_NAMED.search, sorted(running or {pod.image for pod in pods}))):
         if error := missing_consent(product_switch(f"the image {old.string}", old[1], new[1]), allowed, "the change"):
             raise error

@@ -16,9 +16,9 @@ from shardwright.server.limits import disk_hint
 
 ASKED = 6
 """Servers whose hosts are asked, one after the other."""
-LOOK_CLOSER = (
-    "see the logs of those named above, and whether their disks are full (df -h); then run the same command again"
-)
+LEAST = 1 << 20
+"""Free bytes below which a disk counts as full, however small the data."""
+LOOK_CLOSER = "check the logs and disks (df -h) of the servers named above; then run the same command again"
 """What to do after a wait whose cause is unknown."""
 
 
@@ -30,14 +30,14 @@ def disk_cause(servers: Mapping[Seat, ObservedServer], supervisor: Supervisor | 
             return "persistence-failing", words, disk_hint(server.failing)
     if supervisor is None:
         return None
-    data = max((server.load.memory for server in servers.values()), default=0)
+    data = max((server.load.dataset for server in servers.values()), default=0)
     for seat in [seat for seat, server in servers.items() if not server.primary_link_up][:ASKED]:
         free = supervisor.free_space(seat)
-        if free is not None and free < data:
-            words = f"the disk of {seat} is too full for a copy: {size(free)} are free, a primary has {size(data)} in memory"
+        if free is not None and free < max(LEAST, data // 2):  # a snapshot is smaller than the data in memory
+            words = f"the disk of {seat} may be too full for a copy: {size(free)} are free; a shard has up to {size(data)}"
             return (
                 "disk-full",
                 words,
-                "make room on the disk of its data directory (df -h); then run the same command again",
+                "see its log, and make room on the disk of its data directory (df -h); then run the same command again",
             )
     return None

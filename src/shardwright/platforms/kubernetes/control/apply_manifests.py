@@ -120,7 +120,7 @@ def _require_ours(manifest: Manifest, found: Mapping[str, Any] | None, namespace
         return
     text = f"{manifest} exists already, and somebody else created it"
     hint = (
-        "give your cluster another name in cluster.yml; or take over the pods with some label:  "
+        "give your cluster another name in cluster.yml; or adopt the existing pods by their label:  "
         f"shardwright adopt LABEL=VALUE --namespace {namespace}"
     )
     raise PlanError("object-of-another", text, hint=hint)
