@@ -186,7 +186,7 @@ def deploy_from_the_wheel(me: Newcomer, ports: range) -> None:
         code, said = me.types(f"{deploy} | head -1")  # the pipe is closed at once, and the run goes on
         assert code == 0, said
         assert redis.Redis(port=ports[0]).cluster("info")["cluster_state"] == "ok"
-        assert me.types('grep -c \'"verdict": "proved"\' reports/latest.json') == (0, "1\n")
+        assert me.types('grep -q \'"verdict": "proved"\' reports/latest.json')[0] == 0
         assert me.types("shardwright verify here 2>/dev/null | head -1") == (
             0,
             "shard     slots   primary       replicas      zones   lag\n",

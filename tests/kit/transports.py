@@ -24,6 +24,7 @@ _READS = frozenset(
         ("CLUSTER", "NODES"),
         ("CLUSTER", "COUNTKEYSINSLOT"),
         ("CLUSTER", "GETKEYSINSLOT"),
+        ("CLUSTER", "GETSLOTMIGRATIONS"),
         ("CONFIG", "GET"),
         ("ACL", "LIST"),
     }
