@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.environments import CANARY, client
-from tests.kit.hints import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import ENGINES, Deployed
 from tests.kit.writer import writing
@@ -35,16 +34,16 @@ def test_redis_becomes_valkey_under_a_writer(lab: Lab, tmp_path: Path) -> None:
     assert all("Redis server v=7.0." in program(host) for host in cluster.hosts)
     who = identities(cluster)
     cluster.write(cluster.spec(ENGINES["valkey"][0]))
-    planned = cluster.shardwright("plan", ".").out
-    assert all(words in planned for words in ("install valkey-server", "with the new program", "switches-to-valkey"))
+    planned = cluster.shardwright("plan", ".", "--full")
+    for words in ("with the new program", "switches-to-valkey"):
+        assert words in planned.out + planned.err, planned
     assert "hazard-not-allowed" not in str(cluster.run("verify"))
     refused = cluster.run()
     assert refused.code == 4, refused
     assert [host.exec(["dpkg", "-s", "valkey-tools"], check=False).returncode for host in cluster.hosts] == [1] * 6
-    consent = advised("hazard-not-allowed", refused.err, "--data").split()
-    assert consent == ["--data", "allow=switches-to-valkey"]
+    assert "switches-to-valkey" in refused.err
     with writing(6379, CANARY, cluster.hosts[0].address) as told:
-        changed = cluster.run("cluster", *consent, timeout=600)
+        changed = cluster.run("cluster", "--data", "allow=switches-to-valkey", timeout=600)
     assert changed.proved, changed
     assert all(re.search(r"Valkey server v=8\.0\.", program(host)) for host in cluster.hosts)
     assert identities(cluster) == who

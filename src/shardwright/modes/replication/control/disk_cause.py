@@ -34,7 +34,9 @@ def disk_cause(servers: Mapping[Seat, ObservedServer], supervisor: Supervisor | 
     for seat in [seat for seat, server in servers.items() if not server.primary_link_up][:ASKED]:
         free = supervisor.free_space(seat)
         if free is not None and free < max(LEAST, data // 2):  # a snapshot is smaller than the data in memory
-            words = f"the disk of {seat} may be too full for a copy: {size(free)} are free; a shard has up to {size(data)}"
+            words = (
+                f"the disk of {seat} may be too full for a copy: {size(free)} are free; a shard has up to {size(data)}"
+            )
             return (
                 "disk-full",
                 words,
