@@ -47,3 +47,9 @@ def memory_limit(settings: Mapping[str, str]) -> int:
     """Return a server's `maxmemory` in bytes, from its settings; 0 if it has no limit."""
     text = settings.get("maxmemory", "0")
     return int(text) if text.isdecimal() else 0
+
+
+def replicas_to_write(settings: Mapping[str, str]) -> int:
+    """How many replicas a primary with these settings needs to accept writes; 0 if it needs none."""
+    count = settings.get("min-replicas-to-write", "0")
+    return int(count) if count.isdecimal() and settings.get("min-replicas-max-lag") != "0" else 0

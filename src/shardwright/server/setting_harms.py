@@ -16,6 +16,7 @@ from shardwright.engines import Table
 from shardwright.engines.harmful_directives import Effect, effect_of
 from shardwright.engines.values import bytes_of
 from shardwright.model.wording import duration, size
+from shardwright.server.limits import replicas_to_write
 from shardwright.server.load import ServerLoad
 
 Settings = Mapping[str, str]
@@ -101,7 +102,7 @@ def _databases(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
 
 
 def _replicas(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
-    wanted = 0 if settings.get("min-replicas-max-lag") == "0" else int(settings.get("min-replicas-to-write", "0"))
+    wanted = replicas_to_write(settings)
     if load.replicas is not None and load.replicas < wanted:
         why = f"has {load.replicas} online"
         yield Harm("refuses-writes", wanted - load.replicas, "primaries with fewer replicas refuse writes", why)

@@ -12,7 +12,8 @@ from shardwright.model.placement import DomainLoss, PlacedServer, Placement
 from shardwright.model.wording import count
 from shardwright.modes.cluster.domain_losses import fatal_domains
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.failure_levels import Label, labelled_levels, replicas_to_write
+from shardwright.modes.replication.failure_levels import Label, labelled_levels
+from shardwright.server.limits import replicas_to_write
 
 
 def planned_placement(topology: Topology) -> Placement:

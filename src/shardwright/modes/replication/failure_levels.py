@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
@@ -27,9 +27,3 @@ def labelled_levels(servers: Servers) -> tuple[tuple[str, Label, tuple[str, ...]
         if "" not in domains:
             found.append((name, label, domains))
     return tuple(found)
-
-
-def replicas_to_write(settings: Mapping[str, str]) -> int:
-    """How many replicas a primary with these settings needs to accept writes; 0 if it needs none."""
-    count = settings.get("min-replicas-to-write", "0")
-    return int(count) if count.isdecimal() and settings.get("min-replicas-max-lag") != "0" else 0

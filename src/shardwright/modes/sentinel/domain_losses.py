@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 from shardwright.model.placement import DomainLoss
 from shardwright.model.wording import count
-from shardwright.modes.replication.failure_levels import Label, labelled_levels, replicas_to_write
+from shardwright.modes.replication.failure_levels import Label, labelled_levels
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.limits import replicas_to_write
 
 
 def domain_losses(topology: Topology) -> Iterator[DomainLoss]:

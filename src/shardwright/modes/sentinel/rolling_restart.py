@@ -12,7 +12,6 @@ from collections.abc import Iterator, Sequence
 from shardwright.model.plan import Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, duration
-from shardwright.modes.replication.failure_levels import replicas_to_write
 from shardwright.modes.replication.restart_needs import require_upgrade_path
 from shardwright.modes.replication.resync import resync
 from shardwright.modes.replication.setting_trials import BYTES_A_SECOND
@@ -20,6 +19,7 @@ from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.limits import replicas_to_write
 
 START_LIMIT = 120.0
 """Time limit in seconds for a server without data to stop, start, and find its primary."""

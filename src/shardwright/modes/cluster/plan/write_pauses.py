@@ -13,7 +13,7 @@ from shardwright.model.wording import count, duration
 from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.failure_levels import replicas_to_write
+from shardwright.server.limits import replicas_to_write
 from shardwright.server.running_settings import table_of
 
 

@@ -19,7 +19,8 @@ from shardwright.modes.cluster.domain_losses import failovers_for_majority, fata
 from shardwright.modes.cluster.shard_copies import electable_copies, leading_nodes, live_copies
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.failure_levels import LEVELS, Label, labelled_levels, replicas_to_write
+from shardwright.modes.replication.failure_levels import LEVELS, Label, labelled_levels
+from shardwright.server.limits import replicas_to_write
 
 
 def survival(topology: Topology, state: ClusterState) -> Iterator[Finding]:
