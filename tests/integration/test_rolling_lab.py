@@ -35,7 +35,7 @@ def test_redis_becomes_valkey_under_a_writer(lab: Lab, tmp_path: Path) -> None:
     who = identities(cluster)
     cluster.write(cluster.spec(ENGINES["valkey"][0]))
     planned = cluster.shardwright("plan", ".", "--full")
-    for words in ("with the new program", "switches-to-valkey"):
+    for words in ("install valkey-server", "with the new program", "switches-to-valkey"):
         assert words in planned.out + planned.err, planned
     assert "hazard-not-allowed" not in str(cluster.run("verify"))
     refused = cluster.run()

@@ -93,7 +93,7 @@ class Archive:
 
 @contextmanager
 def archive_in(root: Path) -> Iterator[Archive]:
-    """An empty archive with a new key. The test is skipped without gpg."""
+    """An empty archive with a new key. It needs gpg."""
     with tempfile.TemporaryDirectory() as gnupg:  # the path of the agent's socket must be short
         try:
             yield Archive(root, gnupg)
