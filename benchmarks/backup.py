@@ -19,10 +19,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from redis.crc import key_slot
-from tests.kit.clusters import Lab, client, eventually, lab
+from tests.kit.clusters import Lab, client, lab
 from tests.kit.environments import CANARY, Environment
 from tests.kit.ports import block
 from tests.kit.servers import Servers, bundled_binary
+from tests.kit.waiting import wait_for
 
 from .common import BenchmarkError, Spread, load, run, save, table, write_section
 
@@ -122,7 +123,7 @@ def deployed(keys: int, *words: str) -> float:
             ran = run((SHARDWRIGHT, *words), env=site.environ(), cwd=site.directory, limit=3600)
             if ran.code or "keys are copied" in ran.text:
                 raise BenchmarkError(f"{words[0]}: {ran.text[-800:]}")
-            eventually(lambda: sum(client(port, CANARY).dbsize() for port in ports) == 2 * keys, "it has all keys")
+            wait_for(lambda: sum(client(port, CANARY).dbsize() for port in ports) == 2 * keys, "it has all keys")
         finally:
             site.shardwright("remove", ".", "--data", "confirm_data=bench")
     return ran.wall
@@ -142,7 +143,7 @@ def refilled(made: Lab, keys: int) -> Iterator[None]:
     for port in made.primary_ports():
         client(port).flushall()
     yield
-    eventually(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived")
+    wait_for(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived")
 
 
 @contextmanager

@@ -18,8 +18,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.kit.crash_cluster import EVERYSEC, Cluster, cluster, wait_for
+from tests.kit.crash_cluster import EVERYSEC, Cluster, cluster
 from tests.kit.servers import bundled_binary
+from tests.kit.waiting import wait_for
 from tests.kit.write_gap import gap_of
 
 from .common import BenchmarkError, Spread, load, save, table, write_section

@@ -16,8 +16,9 @@ from functools import partial
 from pathlib import Path
 
 from tests.kit.releases import version
-from tests.kit.sentinels import PASSWORD, Machine, machine_in, wait_for
+from tests.kit.sentinels import PASSWORD, Machine, machine_in
 from tests.kit.servers import bundled_binary
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from .common import Spread, load, save, table, write_section
@@ -80,13 +81,13 @@ def noticed(machine: Machine, event: Callable[[], object]) -> tuple[float, int]:
     with writing(machine.sentinel_ports, PASSWORD, name="cache") as told:
         time.sleep(2)
         event()
-        wait_for(lambda: machine.primary() not in (0, old), LIMIT)
+        wait_for(lambda: machine.primary() not in (0, old), limit=LIMIT)
         leading = machine.primary()
         new = machine.at(leading)
         replicas = [machine.at(port) for port in machine.ports if port in machine.running and port != leading]
-        wait_for(lambda: all(one.role()[2:4] == [leading, "connected"] for one in replicas), LIMIT)
+        wait_for(lambda: all(one.role()[2:4] == [leading, "connected"] for one in replicas), limit=LIMIT)
         keys = new.dbsize()
-        wait_for(lambda: new.dbsize() > keys + 100, LIMIT)
+        wait_for(lambda: new.dbsize() > keys + 100, limit=LIMIT)
     values = zip(new.mget([*told.acknowledged]), told.acknowledged.values(), strict=True)
     return told.gap, sum(found != written for found, written in values)
 

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from tests.kit.adopting import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand, settled
-from tests.kit.clusters import Lab, client, eventually, fail_over, lab, shape
+from tests.kit.clusters import Lab, client, fail_over, lab, shape
 from tests.kit.releases import each_release
+from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.undeclared_seats import AnnouncedAddresses
@@ -126,7 +127,7 @@ def test_a_cluster_whose_primaries_failed_over_is_adopted_as_it_is(tmp_path: Pat
     with lab(tmp_path / "s", binary=binary, settings=KEPT) as made:
         made_by_hand(made, follows="120")
         for n in (3, 5):
-            eventually(lambda at=n: made[at].info("replication")["master_link_status"] == "up", "linked")  # type: ignore[misc]
+            wait_for(lambda at=n: made[at].info("replication")["master_link_status"] == "up", "linked")  # type: ignore[misc]
             fail_over(made[n])
         settled(made, 3)
         done = adopt(made, tmp_path)

@@ -7,11 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import assert_kept, eventually, fill
-from tests.kit.crash_cluster import EVERYSEC, Cluster, Killed, cluster, wait_for
+from tests.kit.clusters import assert_kept, fill
+from tests.kit.crash_cluster import EVERYSEC, Cluster, Killed, cluster
 from tests.kit.crash_cluster import SNAPSHOTS as SAVED
 from tests.kit.servers import bundled_binary
 from tests.kit.slot_moves import formed
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
 
@@ -39,7 +40,7 @@ def test_all_keys_survive_a_crash_right_after(tmp_path: Path) -> None:
         for server in made.servers:
             server.settings = {**server.settings, "appendonly": "no"}
             server.start()
-        eventually(lambda: all(made[n].cluster("info")["cluster_state"] == "ok" for n in range(6)), "the cluster is ok")
+        wait_for(lambda: all(made[n].cluster("info")["cluster_state"] == "ok" for n in range(6)), "the cluster is ok")
         assert_kept(made, pairs)
 
 

@@ -21,11 +21,12 @@ import pytest
 import redis
 from click.testing import Result
 from tests.kit.backups import PASSWORD, Site, backed_up, engine, fill_in, killed, program, run
-from tests.kit.clusters import client, eventually, fail_over, lab
+from tests.kit.clusters import client, fail_over, lab
 from tests.kit.hints import advised
 from tests.kit.ports import block
 from tests.kit.releases import release_or_skip
 from tests.kit.servers import Servers, bundled_binary
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.adapters.clock import RealClock
@@ -80,7 +81,7 @@ def loaded(folder: Path, directory: Path) -> dict[str, str]:
             settings = {"dir": str(folder), "dbfilename": file.name, "cluster-enabled": "no"}
             with Servers(directory, list(ports)[:1], settings=settings) as servers:
                 one = client(servers[0].port)
-                eventually(lambda one=one: one.info("persistence")["loading"] == 0, "the snapshot is loaded")  # type: ignore[misc]
+                wait_for(lambda one=one: one.info("persistence")["loading"] == 0, "the snapshot is loaded")  # type: ignore[misc]
                 names = list(one.scan_iter("w:*", 1_000))
                 found.update(zip(names, one.mget(names), strict=True) if names else ())
     return found
@@ -144,7 +145,7 @@ def test_a_backup_that_is_killed_is_no_good_one(site: Site, tmp_path: Path) -> N
     environment["TMPDIR"] = str(tmp_path)  # what a killed command leaves
     site.delay_snapshots(20)
     with subprocess.Popen(command, env=environment) as process:
-        eventually(lambda: any((tmp_path / "sets").glob("*/shard-1.rdb")), "the first shard is asked for", 60)
+        wait_for(lambda: any((tmp_path / "sets").glob("*/shard-1.rdb")), "the first shard is asked for", 60)
         assert "[locked]" in run("backup", str(site.directory), "--to", str(tmp_path)).stderr
         process.kill()
     site.delay_snapshots(0)
@@ -217,9 +218,9 @@ def test_the_throw_away_server_ends_with_the_command_that_is_killed(folder: Path
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         path = process.stdout.readline().strip()
-        eventually(lambda: answers(path), "it has started")
+        wait_for(lambda: answers(path), "it has started")
         process.kill()
-    eventually(lambda: not answers(path), "it has ended")
+    wait_for(lambda: not answers(path), "it has ended")
     shutil.rmtree(Path(path).parent)
 
 

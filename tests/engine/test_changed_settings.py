@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import Lab, assert_proved, eventually, fill, found, lab
+from tests.kit.clusters import Lab, assert_proved, fill, found, lab
 from tests.kit.servers_supervisor import ServersSupervisor
 from tests.kit.transports import Watching
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError, PlanError
 from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
@@ -103,7 +104,7 @@ def test_databases_that_hold_keys_are_named(made: Lab) -> None:
     one = made[0]
     for key in [key for key, _ in zip(one.scan_iter(), range(5), strict=False)]:
         one.execute_command("COPY", key, key, "DB", "3")
-    eventually(lambda: "db3" in made[3].info("keyspace"), "the replica has them")
+    wait_for(lambda: "db3" in made[3].info("keyspace"), "the replica has them")
     text = refused(made, ("cluster-databases", "2"))
     assert "databases-hold-keys: cluster-databases 2: 5 keys" in text, "each once, though its replica has them, too"
     assert "db3" in text
@@ -116,7 +117,7 @@ def test_writes_that_too_few_replicas_would_refuse(made: Lab) -> None:
 def test_clients_that_a_timeout_would_disconnect(made: Lab) -> None:
     idle = made[1]
     number = str(idle.client_id())
-    eventually(lambda: any(c["id"] == number and int(c["idle"]) > 1 for c in made[1].client_list()), "the client idles")
+    wait_for(lambda: any(c["id"] == number and int(c["idle"]) > 1 for c in made[1].client_list()), "the client idles")
     assert "disconnects-clients: timeout 1" in refused(made, ("timeout", "1"))
 
 

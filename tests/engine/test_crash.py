@@ -10,10 +10,11 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, text, wait_for
+from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, text
 from tests.kit.oom_killer import kill_for_memory
 from tests.kit.releases import releases
 from tests.kit.servers import bundled_binary
+from tests.kit.waiting import wait_for
 from tests.kit.write_gap import gap_of
 
 from shardwright.spec.model import Persistence

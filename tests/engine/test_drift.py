@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from tests.kit.adopting import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand
-from tests.kit.clusters import Lab, eventually, fail_over, lab, nodes_of
+from tests.kit.clusters import Lab, fail_over, lab, nodes_of
 from tests.kit.releases import each_release
+from tests.kit.waiting import wait_for
 
 from shardwright.frontends.cli import main
 from shardwright.model.report import Report
@@ -66,14 +67,14 @@ def test_a_replica_moved_by_hand_and_a_failover(tmp_path: Path) -> None:
     with lab(tmp_path) as made:
         assert made.deploy().healthy
         fail_over(made[3])
-        eventually(lambda: made[0].info("replication")["role"] == "slave", "the old primary follows")
-        eventually(lambda: made[0].info("replication")["master_link_status"] == "up", "linked")
-        eventually(lambda: rows(drift(made)) == set(), "a failover is no drift")
+        wait_for(lambda: made[0].info("replication")["role"] == "slave", "the old primary follows")
+        wait_for(lambda: made[0].info("replication")["master_link_status"] == "up", "linked")
+        wait_for(lambda: rows(drift(made)) == set(), "a failover is no drift")
 
         ids = {row["port"]: i for i, row in nodes_of(made[0]).items()}
         made[5].execute_command("CLUSTER", "REPLICATE", ids[made.ports[1]])
-        eventually(lambda: made[5].info("replication")["master_port"] == made.ports[1], "moved")
-        eventually(lambda: {r[0] for r in rows(drift(made))} == {"replica-misplaced"}, "seen by all")
+        wait_for(lambda: made[5].info("replication")["master_port"] == made.ports[1], "moved")
+        wait_for(lambda: {r[0] for r in rows(drift(made))} == {"replica-misplaced"}, "seen by all")
         (row,) = drift(made).drift or ()
         assert row.fix.value == "live"
 

@@ -8,10 +8,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import Lab, assert_proved, eventually, lab, nodes_of, port_of, topology_of
+from tests.kit.clusters import Lab, assert_proved, lab, nodes_of, port_of, topology_of
 from tests.kit.servers import Server
 from tests.kit.simulations import planned
 from tests.kit.slot_moves import assert_nothing_lost
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.modes.cluster.control.observe import read_state
@@ -43,8 +44,8 @@ def test_a_failover_is_left_alone_until_evenness_is_asked_for(tmp_path: Path) ->
         shard = next(s for s in made.topology.shards if s.primary.host == "b")
         replica = made[made.ports.index(port_of(shard.members[1]))]
         replica.execute_command("CLUSTER FAILOVER")
-        eventually(lambda: led_by_host(made) == {"a": 3}, "one host leads all")
-        eventually(lambda: read_state(made.topology, made.transport).agreed, "all have heard of it")
+        wait_for(lambda: led_by_host(made) == {"a": 3}, "one host leads all")
+        wait_for(lambda: read_state(made.topology, made.transport).agreed, "all have heard of it")
         assert not made.converge().changed
         with writing(made.ports[0]) as told:
             made.topology = replace(made.topology, even_primaries=True)
@@ -52,7 +53,7 @@ def test_a_failover_is_left_alone_until_evenness_is_asked_for(tmp_path: Path) ->
             assert len(steps) == 1
             outcome = made.converge()
             assert [step for phase in planned(outcome) for step in phase.steps] == list(steps)
-            eventually(lambda: made[0].dbsize() + made[1].dbsize() + made[2].dbsize() > 200, "writes go on")
+            wait_for(lambda: made[0].dbsize() + made[1].dbsize() + made[2].dbsize() > 200, "writes go on")
         assert led_by_host(made) == {"a": 2, "b": 1}
         assert_proved(made)
         assert not made.converge().changed

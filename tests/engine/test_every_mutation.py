@@ -16,10 +16,11 @@ from typing import Any
 import pytest
 from redis import ResponseError
 from tests.kit.certificates import Authority
-from tests.kit.clusters import Lab, eventually, lab
+from tests.kit.clusters import Lab, lab
 from tests.kit.encrypted import BOTH, Encrypted, encrypted
 from tests.kit.releases import release_or_skip
 from tests.kit.servers import LocalAddresses
+from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.modes.cluster.control.find_drift import find_drift
@@ -208,7 +209,7 @@ class Broken:
     def undo(self, mutation: Mutation) -> None:
         """Commands are repeated while servers still have to meet each other."""
         for command in mutation.undo:
-            eventually(lambda command=command: self._accepted(command), command)  # type: ignore[misc]
+            wait_for(lambda command=command: self._accepted(command), command)  # type: ignore[misc]
         for n, name, value in self.before:
             self.clients[n].config_set(name, value)
         self.before.clear()
@@ -293,7 +294,7 @@ def test_no_certificate_but_the_wanted_one_is_green(with_tls: Encrypted, tmp_pat
         one.config_set("tls-cert-file", str(wrong[0]), "tls-key-file", str(wrong[1]))
         assert code in {finding.code for finding in with_tls.verify().findings}
         one.config_set("tls-cert-file", str(cert), "tls-key-file", str(key))
-        eventually(lambda: with_tls.verify().healthy, "the cluster is whole again")
+        wait_for(lambda: with_tls.verify().healthy, "the cluster is whole again")
 
     with_tls.leaf = with_tls.ca.leaf("renewed", "127.0.0.1")
     assert "tls-not-loaded" in {finding.code for finding in with_tls.verify().findings}

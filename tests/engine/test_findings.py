@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import Lab, client, eventually, fill, found, lab, nodes_of
+from tests.kit.clusters import Lab, client, fill, found, lab, nodes_of
 from tests.kit.refusals import refused
 from tests.kit.simulations import planned
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
 from shardwright.model.report import Severity
@@ -58,7 +59,7 @@ def test_a_dead_primary_is_named_and_its_slots_are_not_called_served(made: Lab) 
 def test_a_replica_that_can_not_log_in_is_named_though_the_cluster_says_ok(made: Lab) -> None:
     made[3].config_set("masterauth", "not-it")
     made[0].execute_command("CLIENT", "KILL", "TYPE", "replica")
-    eventually(lambda: made[3].info("replication")["master_link_status"] == "down", "the link is down")
+    wait_for(lambda: made[3].info("replication")["master_link_status"] == "down", "the link is down")
     assert made[3].execute_command("CLUSTER INFO")["cluster_state"] == "ok"
     report = made.verify(pace=10)
     assert {(f.code, f.subject) for f in report.findings if f.severity is Severity.ERROR} >= {
@@ -135,7 +136,7 @@ def test_verifying_changes_nothing(made: Lab) -> None:
     def flags() -> set[str]:
         return {flag for port in made.ports for r in nodes_of(client(port)).values() for flag in r["flags"]}
 
-    eventually(lambda: not flags() & {"nofailover", "fail?"}, "what was set while forming is forgotten by all")
+    wait_for(lambda: not flags() & {"nofailover", "fail?"}, "what was set while forming is forgotten by all")
     before = all_of_it()
     made.verify(canary=False)
     assert all_of_it() == before
@@ -145,7 +146,7 @@ def test_a_node_that_can_not_save_is_named_and_the_cluster_is_not_changed(made: 
     in_the_way = made.servers[1].directory / "dump.rdb" / "x"
     in_the_way.mkdir(parents=True)
     made[1].execute_command("BGSAVE")
-    eventually(lambda: made[1].info("persistence")["rdb_last_bgsave_status"] == "err", "it could not save")
+    wait_for(lambda: made[1].info("persistence")["rdb_last_bgsave_status"] == "err", "it could not save")
     report = made.verify()
     (finding,) = found(report, "persistence-failing")
     assert finding.subject == f"h1:{made.ports[1]}"
@@ -160,7 +161,7 @@ def test_a_node_that_can_not_save_is_named_and_the_cluster_is_not_changed(made: 
     in_the_way.rmdir()
     in_the_way.parent.rmdir()
     made[1].execute_command("BGSAVE")
-    eventually(lambda: made[1].info("persistence")["rdb_last_bgsave_status"] == "ok", "it saves again")
+    wait_for(lambda: made[1].info("persistence")["rdb_last_bgsave_status"] == "ok", "it saves again")
     assert made.deploy().healthy
     shutil.rmtree(made.servers[1].directory)
     (finding,) = found(made.verify(canary=False), "persistence-failing")
@@ -175,7 +176,7 @@ def test_a_server_that_may_open_too_few_files_is_found_with_numbers(made: Lab) -
     if os.geteuid() == 0:  # root could raise it again
         server.launcher += ("setpriv", "--bounding-set=-sys_resource", "--inh-caps=-sys_resource")
     server.start()
-    eventually(lambda: made[3].info("replication")["master_link_status"] == "up", "it is back")
+    wait_for(lambda: made[3].info("replication")["master_link_status"] == "up", "it is back")
     assert made[3].config_get("maxclients") == {"maxclients": "1024"}
     report = made.verify(canary=False)
     (finding,) = found(report, "open-files-low")

@@ -8,18 +8,9 @@ from pathlib import Path
 
 import pytest
 from redis.crc import key_slot
-from tests.kit.clusters import (
-    Lab,
-    assert_kept,
-    assert_proved,
-    eventually,
-    fill,
-    lab,
-    laid_out,
-    nodes_of,
-    without_zones,
-)
+from tests.kit.clusters import Lab, assert_kept, assert_proved, fill, lab, laid_out, nodes_of, without_zones
 from tests.kit.refusals import keep_slots, refused, snapshot, with_short_timeout
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import PlanError
 from shardwright.model.seat import Seat
@@ -83,7 +74,7 @@ def test_slots_that_two_isolated_nodes_claim_are_not_assigned(tmp_path: Path) ->
         key = next(f"k{n}" for n in range(10_000_000) if 100 <= key_slot(f"k{n}".encode()) < 200)
         for n in (0, 1):
             made[n].config_set("cluster-require-full-coverage", "no")
-            eventually(lambda n=n: made[n].execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves")
+            wait_for(lambda n=n: made[n].execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves")
             made[n].set(key, f"of {n}")
         error = refused(made, "slots-claimed-twice", "100-199", *(f"h{n}:{made.ports[n]} (1 keys)" for n in (0, 1)))
         assert "CLUSTER NODES" in error.hint
@@ -165,7 +156,7 @@ def test_a_node_that_lost_sight_of_its_living_cluster_is_not_taken(tmp_path: Pat
         theirs.converge()
         for server in made.servers[6:]:
             server.kill()
-        eventually(
+        wait_for(
             lambda: sum("fail?" in r["flags"] or "fail" in r["flags"] for r in nodes_of(made[5]).values()) == 3,
             "they are gone",
         )
@@ -178,11 +169,11 @@ def test_a_node_left_over_from_a_cluster_that_is_gone_is_reset_by_consent(tmp_pa
     with lab(tmp_path, spare=1, settings={"cluster-node-timeout": "1000"}) as made:
         made[5].execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
         made[6].execute_command("CLUSTER", "MEET", "127.0.0.1", made.ports[5])
-        eventually(
+        wait_for(
             lambda: [r["flags"] for r in nodes_of(made[5]).values() if not r["myself"]] == [["master"]], "they have met"
         )
         made.servers[6].kill()
-        eventually(lambda: any("fail" in r["flags"] for r in nodes_of(made[5]).values()), "it is failed")
+        wait_for(lambda: any("fail" in r["flags"] for r in nodes_of(made[5]).values()), "it is failed")
         before = snapshot(made, range(6))
         error = refused(made, "hazard-not-allowed", "leaves-other-cluster", str(made.ports[5]))
         assert "--data allow=leaves-other-cluster" in error.hint
@@ -199,13 +190,13 @@ def test_slots_of_a_shard_that_lost_everything_are_given_away_only_when_it_is_fo
         old, other = (made[n].execute_command("CLUSTER MYID") for n in (1, 4))
         for n in (4, 1):
             made.servers[n].kill()
-        eventually(lambda: "fail" in nodes_of(made[0])[old]["flags"], "it is failed")
+        wait_for(lambda: "fail" in nodes_of(made[0])[old]["flags"], "it is failed")
         for n in (4, 1):
             for file in made.servers[n].directory.iterdir():
                 file.unlink()
             made.servers[n].start()
         rest = (0, 2, 3, 5)
-        eventually(
+        wait_for(
             lambda: all("noaddr" in nodes_of(made[n])[gone]["flags"] for n in rest for gone in (old, other)),
             "everybody knows that their places are taken",
         )
@@ -238,10 +229,10 @@ def test_a_dead_member_elsewhere_is_forgotten_and_keeps_nobody_from_healing(tmp_
         made.topology = replace(made.topology, live=with_short_timeout(made))
         made.converge()
         made[6].execute_command("CLUSTER", "MEET", "127.0.0.1", made.ports[0])
-        eventually(lambda: all(len(nodes_of(made[n])) == 7 for n in range(6)), "the seventh has joined")
+        wait_for(lambda: all(len(nodes_of(made[n])) == 7 for n in range(6)), "the seventh has joined")
         made.servers[6].kill()
         made.servers[4].kill()
-        eventually(
+        wait_for(
             lambda: "fail" in next(r for r in nodes_of(made[0]).values() if r["port"] == made.ports[6])["flags"],
             "it is failed",
         )

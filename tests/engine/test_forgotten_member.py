@@ -7,7 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import Lab, eventually, lab, nodes_of
+from tests.kit.clusters import Lab, lab, nodes_of
+from tests.kit.waiting import wait_for
 
 from shardwright.model.progress import ProgressEvent
 from shardwright.modes.cluster.control.run import form_and_verify
@@ -27,7 +28,7 @@ def test_a_deploy_outlasts_the_ban_on_a_forgotten_member(tmp_path: Path) -> None
         assert made.deploy().healthy
         forgotten = str(made[4].execute_command("CLUSTER MYID"))
         made[0].execute_command("CLUSTER", "FORGET", forgotten)
-        eventually(lambda: forgotten not in nodes_of(made[2]), "the others have heard of it")
+        wait_for(lambda: forgotten not in nodes_of(made[2]), "the others have heard of it")
         before = meets(made)
         events: list[ProgressEvent] = []
         proof = form_and_verify(made.topology, replace(made.context(), progress=events.append))

@@ -7,10 +7,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import assert_kept, client, eventually, fill, lab, port_of
+from tests.kit.clusters import assert_kept, client, fill, lab, port_of
 from tests.kit.ports import block
 from tests.kit.sentinels import Machine
 from tests.kit.servers import bundled_binary
+from tests.kit.waiting import wait_for
 
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
@@ -36,7 +37,7 @@ def test_a_replica_takes_over_unless_it_or_the_majority_is_affected_too(tmp_path
 
         assert hand_over(made.topology, made.context(), [shard.primary], dry=False) == planned
         assert client(port_of(replica)).role()[0] == "master"
-        eventually(lambda: bool(made.primary_ports().get(port_of(replica))), "the others know the new primary")
+        wait_for(lambda: bool(made.primary_ports().get(port_of(replica))), "the others know the new primary")
         assert_kept(made, pairs)
 
 

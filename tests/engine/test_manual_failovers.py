@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import Lab, client, eventually, fail_over, lab, port_of, topology_of
+from tests.kit.clusters import Lab, client, fail_over, lab, port_of, topology_of
 from tests.kit.releases import each_release
 from tests.kit.servers import Server
 from tests.kit.slot_moves import assert_proved_once_calm
 from tests.kit.transports import Watching
+from tests.kit.waiting import wait_for
 
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observe import read_state
@@ -70,8 +71,8 @@ def with_primary(made: Lab, member: int) -> float:
     members = [client(port_of(node)) for node in made.topology.shards[0].members]
     fail_over(members[member])
     led = time.monotonic()
-    eventually(lambda: read_state(made.topology, made.transport).agreed, "all have heard of it")
-    eventually(
+    wait_for(lambda: read_state(made.topology, made.transport).agreed, "all have heard of it")
+    wait_for(
         lambda: sum(one.info("replication").get("master_link_status") == "up" for one in members) == 2, "both follow"
     )
     return led
@@ -98,7 +99,7 @@ def test_a_former_primary_becomes_primary_again_only_with_new_votes(tmp_path: Pa
         port = port_of(made.topology.shards[0].primary)
         with asking_directly(port) as taken:
             assert evened(made) == 1
-            eventually(lambda: len(taken) > 100, "it takes writes once it leads")
+            wait_for(lambda: len(taken) > 100, "it takes writes once it leads")
         assert_proved_once_calm(made)
         one = client(port)
         assert [key for key in taken if not one.exists(key)] == []

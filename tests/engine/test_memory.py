@@ -14,9 +14,10 @@ from pathlib import Path
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.kit.clusters import Lab, assert_kept, codes, eventually, fill, found, lab
+from tests.kit.clusters import Lab, assert_kept, codes, fill, found, lab
 from tests.kit.refusals import refused
 from tests.kit.slot_moves import assert_proved_once_calm, formed, slots_by_port, wanted
+from tests.kit.waiting import wait_for
 
 from shardwright.model.report import Severity
 
@@ -95,7 +96,7 @@ def test_servers_that_delete_keys_are_named_unless_that_is_wanted(made: Lab) -> 
 def test_a_server_that_can_not_fork_is_named_and_its_remedy_is_memory(made: Lab) -> None:
     as_user = as_somebody(made, 1)
     assert made[1].bgsave()
-    eventually(lambda: made[1].info("persistence")["rdb_bgsave_in_progress"] == 0, "it has saved")
+    wait_for(lambda: made[1].info("persistence")["rdb_bgsave_in_progress"] == 0, "it has saved")
     process = made.servers[1].process
     assert process is not None
     subprocess.run([*as_user, "prlimit", "--pid", str(process.pid), "--nproc=1:1"], check=True)
@@ -130,7 +131,7 @@ def as_somebody(made: Lab, index: int) -> tuple[str, ...]:
     server.binary = here / server.binary.name
     server.settings = {**server.settings, "dir": "."}
     server.start()
-    eventually(lambda: made[index].execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it is back")
+    wait_for(lambda: made[index].execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it is back")
     return words
 
 
@@ -145,8 +146,8 @@ def test_a_copy_that_never_ends_is_told_with_its_cause_and_ends_with_a_larger_bu
     with overwriting(made, 0):
         made.servers[3].kill()
         made.servers[3].start()
-        eventually(lambda: made[0].info("stats")["client_output_buffer_limit_disconnections"] >= 3, "it is cut off", 60)
-        eventually(lambda: bool(found(made.verify(canary=False), "copies-repeat")), "it is found", 30)
+        wait_for(lambda: made[0].info("stats")["client_output_buffer_limit_disconnections"] >= 3, "it is cut off", 60)
+        wait_for(lambda: bool(found(made.verify(canary=False), "copies-repeat")), "it is found", 30)
         report = made.verify(canary=False)
         (finding,) = found(report, "copies-repeat")
         assert finding.subject == "shard-1"
@@ -156,7 +157,7 @@ def test_a_copy_that_never_ends_is_told_with_its_cause_and_ends_with_a_larger_bu
         assert codes(report, "error") & {"replica-link-down", "replica-out-of-sync"}
         made[0].config_set("client-output-buffer-limit", "replica 268435456 0 0")
         made[0].config_set("rdb-key-save-delay", "0")
-        eventually(lambda: made[3].info("replication")["master_link_status"] == "up", "it has a copy", 60)
+        wait_for(lambda: made[3].info("replication")["master_link_status"] == "up", "it has a copy", 60)
     assert not found(made.verify(canary=False), "copies-repeat")
 
 

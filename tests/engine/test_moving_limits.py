@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import assert_kept, eventually, fail_over, fill, nodes_of
+from tests.kit.clusters import assert_kept, fail_over, fill, nodes_of
 from tests.kit.releases import each_release, releases
 from tests.kit.servers import Server
 from tests.kit.slot_moves import (
@@ -25,6 +25,7 @@ from tests.kit.slot_moves import (
     slots_by_port,
 )
 from tests.kit.transports import Watching
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError
@@ -102,7 +103,7 @@ def test_a_move_continues_after_a_failover_of_source_or_target(tmp_path: Path, b
                 asked.append(True)
                 fail_over(replica)
                 # A target takes its slots back where it gets some before it has heard of its successor.
-                eventually(lambda: end == "source" or former.info("replication")["role"] == "slave", "it follows")
+                wait_for(lambda: end == "source" or former.info("replication")["role"] == "slave", "it follows")
 
         with writing(made.ports[2]) as told:
             made.topology = shifted(made)

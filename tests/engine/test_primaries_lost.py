@@ -5,10 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import Lab, assert_kept, eventually, fill, found, lab, nodes_of
+from tests.kit.clusters import Lab, assert_kept, fill, found, lab, nodes_of
 from tests.kit.refusals import refused
 from tests.kit.slot_moves import SHORT, assert_proved_once_calm, formed, slots_by_port, wanted
 from tests.kit.transports import Dying, Watching
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.report import Severity
@@ -45,12 +46,12 @@ def in_replicas(made: Lab, n: int) -> None:
         told = made[n].info("replication")
         return all(told[f"slave{r}"]["offset"] >= offset for r in range(told["connected_slaves"]))
 
-    eventually(confirmed, "its replicas have all writes", 60)
+    wait_for(confirmed, "its replicas have all writes", 60)
 
 
 def on_disk(made: Lab, n: int) -> None:
     """Wait until the server holds no part of its append-only file back: it does while a write to the disk is slow."""
-    eventually(lambda: made[n].info("persistence")["aof_buffer_length"] == 0, "its append-only file is written", 60)
+    wait_for(lambda: made[n].info("persistence")["aof_buffer_length"] == 0, "its append-only file is written", 60)
 
 
 def test_a_primary_dies_in_a_run_its_replica_takes_over_and_the_run_is_resumed(tmp_path: Path) -> None:
@@ -68,7 +69,7 @@ def test_a_primary_dies_in_a_run_its_replica_takes_over_and_the_run_is_resumed(t
             made.converge(transport=Watching(made, after=kill), pace=5)
         assert str(made.ports[victim]) in raised.value.message
         assert raised.value.hint
-        eventually(lambda: made[heir].info("replication")["role"] == "master", "the replica leads", 60)
+        wait_for(lambda: made[heir].info("replication")["role"] == "master", "the replica leads", 60)
         error = refused(made, "nodes-silent", f"127.0.0.1:{made.ports[victim]}", kind=ObservationError, pace=10)
         assert "bring them back" in error.hint
         assert "of the primaries" not in error.message
@@ -94,7 +95,7 @@ def test_without_a_replica_nothing_is_changed_whatever_is_allowed_until_the_prim
         old = made[1].execute_command("CLUSTER MYID")
         on_disk(made, 1)
         made.servers[1].kill()
-        eventually(lambda: "fail" in nodes_of(made[0])[old]["flags"], "it is failed", 60)
+        wait_for(lambda: "fail" in nodes_of(made[0])[old]["flags"], "it is failed", 60)
         made.topology = wanted(made.servers, 4, 0, aof=True, timeout=SHORT)
         effects = Dying(made.transport)
         for allowed in ((), ("loses-shard",)):
@@ -122,7 +123,7 @@ def test_without_a_majority_no_replica_is_promoted(tmp_path: Path, lost: bool) -
         for n in gone:
             made.servers[n].kill()
         ids = {made.ports.index(row["port"]): i for i, row in nodes_of(made[left]).items()}
-        eventually(lambda: bool(found(made.verify(canary=False), "majority-lost")), "both are missed by all", 60)
+        wait_for(lambda: bool(found(made.verify(canary=False), "majority-lost")), "both are missed by all", 60)
         (finding,) = found(made.verify(), "majority-lost")
         assert (finding.subject, finding.severity) == ("test", Severity.ERROR)
         assert "2 of 3 primaries are gone" in finding.message
@@ -139,7 +140,7 @@ def test_without_a_majority_no_replica_is_promoted(tmp_path: Path, lost: bool) -
         if lost:
             for n in heirs:
                 made[n].execute_command("CLUSTER", "FAILOVER", "TAKEOVER")
-            eventually(
+            wait_for(
                 lambda: all("fail" in nodes_of(made[left])[ids[n]]["flags"] for n in gone), "a majority says so", 60
             )
             made.servers = [s for n, s in enumerate(made.servers) if n not in gone]

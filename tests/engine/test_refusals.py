@@ -12,14 +12,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import (
-    Lab,
-    assert_proved,
-    eventually,
-    lab,
-    nodes_of,
-)
+from tests.kit.clusters import Lab, assert_proved, lab, nodes_of
 from tests.kit.refusals import refused
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError
 from shardwright.model.seat import Seat
@@ -165,7 +160,7 @@ def test_a_wrong_announced_address_is_named(tmp_path: Path) -> None:
         error = refused(made, "address-differs", str(made.ports[2]), "127.0.0.9", pace=8, kind=ApplyError)
         assert "cluster-announce" in error.hint
         made[2].config_set("cluster-announce-ip", "")
-        eventually(lambda: made.deploy().healthy, "the right address is known to all")
+        wait_for(lambda: made.deploy().healthy, "the right address is known to all")
 
 
 def test_a_closed_bus_port_is_named_before_anyone_is_introduced(tmp_path: Path) -> None:

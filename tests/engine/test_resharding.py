@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import Lab, assert_kept, eventually, fill, found, nodes_of, port_of
+from tests.kit.clusters import Lab, assert_kept, fill, found, nodes_of, port_of
 from tests.kit.releases import each_release, releases
 from tests.kit.servers import Server
 from tests.kit.slot_moves import (
@@ -24,6 +24,7 @@ from tests.kit.slot_moves import (
     wanted,
 )
 from tests.kit.transports import Death, Dying, Fate, Watching
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
@@ -86,11 +87,11 @@ def test_a_replica_that_became_a_primary_starts_again_with_its_own_keys_alone(tm
         with redis.RedisCluster("127.0.0.1", made.ports[0]) as client:
             assert all(client.delete(key) for key in gone)
         pairs = {key: value for key, value in pairs.items() if key not in gone}
-        eventually(lambda: all(s.info("persistence")["aof_pending_bio_fsync"] == 0 for s in made), "all is on disk")
+        wait_for(lambda: all(s.info("persistence")["aof_pending_bio_fsync"] == 0 for s in made), "all is on disk")
         for server in made.servers:
             server.kill()
             server.start()
-        eventually(lambda: all(s.cluster("info")["cluster_state"] == "ok" for s in made), "the cluster is ok")
+        wait_for(lambda: all(s.cluster("info")["cluster_state"] == "ok" for s in made), "the cluster is ok")
         assert_kept(made, pairs)
         assert sum(server.dbsize() for server in made) == len(pairs)
 
@@ -208,7 +209,7 @@ def test_an_end_that_is_killed_during_a_move_and_comes_back(tmp_path: Path, bina
         with pytest.raises(ShardwrightError):
             made.converge(transport=_Killing(made, victim), pace=10)
         victim.start()
-        eventually(lambda: made[made.ports.index(victim.port)].info("persistence")["loading"] == 0, "it has loaded")
+        wait_for(lambda: made[made.ports.index(victim.port)].info("persistence")["loading"] == 0, "it has loaded")
         made.converge()
         assert_proved_once_calm(made)
         assert_kept(made, pairs)
@@ -227,9 +228,9 @@ def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: P
         made.topology = shifted(made)
         with pytest.raises(ShardwrightError):
             made.converge(transport=_Killing(made, made.servers[victim]), pace=10)
-        eventually(lambda: heir.info("replication")["role"] == "master", "the replica leads", 30)
+        wait_for(lambda: heir.info("replication")["role"] == "master", "the replica leads", 30)
         made.servers[victim].start()
-        eventually(lambda: made[victim].info("replication")["role"] == "slave", "the dead one follows it", 30)
+        wait_for(lambda: made[victim].info("replication")["role"] == "slave", "the dead one follows it", 30)
         made.converge()
         assert_proved_once_calm(made)
         assert_kept(made, pairs)
@@ -288,7 +289,7 @@ def test_another_machine_takes_the_place_of_a_dead_one(tmp_path: Path, binary: P
         old = made[dead].execute_command("CLUSTER MYID")
         made.servers[dead].kill()
         other = next(n for n in FIRST if n != dead)
-        eventually(lambda: "fail" in nodes_of(made[other])[old]["flags"], "it is failed", 60)
+        wait_for(lambda: "fail" in nodes_of(made[other])[old]["flags"], "it is failed", 60)
         alive = [s for n, s in enumerate(made.servers) if n != dead]
         made.topology = wanted(alive, 3, timeout=SHORT)
         made.converge()
@@ -305,7 +306,7 @@ def test_a_forgotten_host_that_comes_back_is_reported_and_removed(tmp_path: Path
         old = made[dead].execute_command("CLUSTER MYID")
         made.servers[dead].kill()
         other = next(n for n in FIRST if n != dead)
-        eventually(lambda: "fail" in nodes_of(made[other])[old]["flags"], "it is failed", 60)
+        wait_for(lambda: "fail" in nodes_of(made[other])[old]["flags"], "it is failed", 60)
         back: list[threading.Timer] = []
 
         def comes_back(commands: list[tuple[str, ...]]) -> None:
@@ -340,7 +341,7 @@ def test_a_lost_shard_is_given_up_only_with_consent(tmp_path: Path, binary: Path
         slots = rows[owner][1]["slots"]
         for n in lost:
             made.servers[n].kill()
-        eventually(lambda: all("fail" in nodes_of(made[5])[rows[n][0]]["flags"] for n in lost), "both are failed", 60)
+        wait_for(lambda: all("fail" in nodes_of(made[5])[rows[n][0]]["flags"] for n in lost), "both are failed", 60)
         made.servers = [s for n, s in enumerate(made.servers) if n not in lost]
         made.topology = wanted(made.servers, 3, timeout=SHORT)
         with pytest.raises(PlanError) as raised:

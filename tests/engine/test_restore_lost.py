@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 import redis
 from tests.kit.backups import PASSWORD, Site, backed_up, fill_in
-from tests.kit.clusters import client, eventually, lab, nodes_of
+from tests.kit.clusters import client, lab, nodes_of
 from tests.kit.releases import each_release
 from tests.kit.stale_readers import stale_readers
+from tests.kit.waiting import wait_for
 
 from shardwright.app.deploy import deploy
 from shardwright.app.environment import load
@@ -70,7 +71,7 @@ def assert_comes_back(site: Site, *slots: int) -> None:
     keys = site.clients().dbsize(target_nodes="primaries")
     with stale_readers(lose(site, *slots), PASSWORD, KEYS) as seen:
         assert {"restored", "stay-forgotten"} <= restore(site)
-        eventually(lambda: seen["right"] > 0, "clients read the restored keys")
+        wait_for(lambda: seen["right"] > 0, "clients read the restored keys")
     assert (seen["wrong"], seen["refused"] > 0) == (0, True)
     with site.clients() as clients:
         assert clients.mget_nonatomic([*KEYS]) == [value.encode() for value in KEYS.values()]
@@ -182,7 +183,7 @@ def test_other_keys_and_a_cluster_without_survivors_are_refused(tmp_path: Path) 
             restore(site, "skips-damaged-shards")
         file.write_bytes(file.read_bytes()[::-1])
         new.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16_383)
-        eventually(lambda: new.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves alone")
+        wait_for(lambda: new.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves alone")
         new.set("{c}foreign", 1)  # in slot 7365, which is lost
         new.execute_command("CLUSTER DELSLOTSRANGE", 0, 16_383)
         with pytest.raises(ShardwrightError, match="resets-nonempty-node"):

@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner, Result
-from tests.kit.clusters import Lab, assert_kept, client, eventually, fail_over, fill, lab, nodes_of
+from tests.kit.clusters import Lab, assert_kept, client, fail_over, fill, lab, nodes_of
 from tests.kit.refusals import keep_slots
+from tests.kit.waiting import wait_for
 
 from shardwright.frontends.cli import main
 from shardwright.model.saved_plan import digest
@@ -136,7 +137,7 @@ def test_what_differs_is_named(reviewed: Reviewed) -> None:
         views = [{r["port"]: r["role"] for r in nodes_of(made[n]).values()} for n in members]
         return all(view == views[0] and view[replica] == "master" for view in views)
 
-    eventually(agreed, "it leads, and all know")
+    wait_for(agreed, "it leads, and all know")
     reviewed.refused("stale-plan", 4, f"here:{replica} was a replica and is a primary")
 
     reviewed.plan()

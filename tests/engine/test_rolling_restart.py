@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import FAST, Lab, assert_kept, assert_proved, client, eventually, fill, lab, nodes_of
+from tests.kit.clusters import FAST, Lab, assert_kept, assert_proved, client, fill, lab, nodes_of
 from tests.kit.releases import each_release, release_or_skip
 from tests.kit.servers import Server
 from tests.kit.servers_supervisor import ServersSupervisor
 from tests.kit.transports import Death
+from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
 
 from shardwright.errors import ApplyError, PlanError
@@ -190,7 +191,7 @@ def test_the_plan_names_the_backlog_that_spares_a_full_copy(tmp_path: Path) -> N
         writer = threading.Thread(target=write)
         writer.start()
         try:
-            eventually(lambda: made[3].info("stats")["instantaneous_input_repl_kbps"] > 100, "the replica gets writes")
+            wait_for(lambda: made[3].info("stats")["instantaneous_input_repl_kbps"] > 100, "the replica gets writes")
             foreseen = preview_plan(made.topology, context)
             assert foreseen.price.total.copies == 2
             assert "set repl-backlog-size to " in plan_text(foreseen.made, foreseen.price)
@@ -235,9 +236,9 @@ def test_an_append_only_file_that_lacks_writes_is_rewritten_before_the_restart(t
         assert server.process is not None
         limit = ("prlimit", "--pid", str(server.process.pid))
         subprocess.run([*limit, f"--fsize={file.stat().st_size}:"], check=True, timeout=10)
-        eventually(refuses, "writes are refused")
+        wait_for(refuses, "writes are refused")
         subprocess.run([*limit, "--fsize=unlimited:"], check=True, timeout=10)
-        eventually(lambda: not refuses(), "writes are accepted again")
+        wait_for(lambda: not refuses(), "writes are accepted again")
         with file.open("r+b") as lossy:
             lossy.seek(file.stat().st_size // 2)
             lossy.write(bytes(100))

@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.releases import releases
-from tests.kit.sentinels import NEXT, PASSWORD, Machine, machine_in, wait_for
+from tests.kit.sentinels import NEXT, PASSWORD, Machine, machine_in
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError, PlanError

@@ -9,7 +9,8 @@ import pytest
 import redis
 from tests.kit.environments import logs_in
 from tests.kit.releases import each_release, release_or_skip, releases
-from tests.kit.sentinels import NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in, wait_for
+from tests.kit.sentinels import NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in
+from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
 
 from shardwright.app.adopt import PasswordSource, adopt_environment, adoption_text

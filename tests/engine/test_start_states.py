@@ -7,16 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import (
-    Lab,
-    assert_kept,
-    assert_proved,
-    eventually,
-    fill,
-    lab,
-    nodes_of,
-    without_zones,
-)
+from tests.kit.clusters import Lab, assert_kept, assert_proved, fill, lab, nodes_of, without_zones
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 
@@ -37,7 +29,7 @@ def add_slots(made: Lab, index: int, *bounds: int) -> None:
 def two_halves(made: Lab) -> None:
     """Both groups have met for long, and are empty."""
     meet(made, (0, 1), (0, 2), (3, 4), (3, 5))
-    eventually(lambda: len(nodes_of(made[1])) == 3 and len(nodes_of(made[4])) == 3, "two groups of three")
+    wait_for(lambda: len(nodes_of(made[1])) == 3 and len(nodes_of(made[4])) == 3, "two groups of three")
 
 
 def scattered_slots(made: Lab) -> None:
@@ -58,7 +50,7 @@ def like_the_cli_before_its_replicas(made: Lab) -> None:
     for n in range(6):
         made[n].execute_command("CLUSTER", "SET-CONFIG-EPOCH", n + 1)
     meet(made, *((n, 0) for n in range(1, 6)))
-    eventually(lambda: all(len(nodes_of(made[n])) == 6 for n in range(6)), "all know all")
+    wait_for(lambda: all(len(nodes_of(made[n])) == 6 for n in range(6)), "all know all")
 
 
 def some_replicas(made: Lab) -> None:
@@ -136,7 +128,7 @@ def test_a_primary_that_died_and_came_back_as_a_replica_is_no_drift(tmp_path: Pa
         for n in range(3):
             made[n].execute_command("WAIT", 1, 2000)
         made.servers[1].kill()
-        eventually(lambda: made[4].info("replication")["role"] == "master", "the replica leads")
+        wait_for(lambda: made[4].info("replication")["role"] == "master", "the replica leads")
         made.servers[1].start()
         report = made.deploy()
         assert report.healthy, report.findings
@@ -182,7 +174,7 @@ def test_a_primary_that_lost_everything_is_replaced_by_its_replica_and_taken_bac
         old = made[1].execute_command("CLUSTER MYID")
         server = made.servers[1]
         server.kill()
-        eventually(lambda: "fail" in nodes_of(made[0])[old]["flags"], "it is failed")
+        wait_for(lambda: "fail" in nodes_of(made[0])[old]["flags"], "it is failed")
         for file in server.directory.iterdir():
             file.unlink()
         server.start()

@@ -6,8 +6,9 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import assert_kept, eventually, fill, nodes_of
+from tests.kit.clusters import assert_kept, fill, nodes_of
 from tests.kit.slot_moves import assert_proved_once_calm, formed, slots_by_port
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 CUT = 11
@@ -31,7 +32,7 @@ def test_the_last_command_is_dropped_and_nothing_else(tmp_path: Path, role: str)
         size = file.stat().st_size
         os.truncate(file, size - CUT)
         server.start()
-        eventually(lambda: made[victim].info("persistence")["loading"] == 0, "it has loaded")
+        wait_for(lambda: made[victim].info("persistence")["loading"] == 0, "it has loaded")
         log = (server.directory / "server.log").read_text()
         assert f"Truncating the AOF {file.name} at offset" in log
         report = made.deploy()

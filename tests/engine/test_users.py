@@ -11,11 +11,12 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.clusters import Lab, codes, eventually, fail_over, found, lab
+from tests.kit.clusters import Lab, codes, fail_over, found, lab
 from tests.kit.environments import logs_in
 from tests.kit.login_writer import knocking
 from tests.kit.releases import each_release, releases
 from tests.kit.servers import LocalAddresses
+from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
@@ -131,7 +132,7 @@ def test_users_replace_the_one_password_and_nobody_is_refused_until_the_end(
 
         leader = next(p for p in made.ports if at(p, "root", ADMIN).info("replication")["role"] == "slave")
         fail_over(at(leader, "root", ADMIN))
-        eventually(lambda: links(made) == {"up"}, "replicas follow their new primary by the new login")
+        wait_for(lambda: links(made) == {"up"}, "replicas follow their new primary by the new login")
 
 
 @each_release

@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 from tests.kit.adopting import KEPT, VARIABLE, adopt, made_by_hand, settled
 from tests.kit.backups import PASSWORD
-from tests.kit.clusters import eventually, lab, nodes_of
+from tests.kit.clusters import lab, nodes_of
 from tests.kit.hints import advised
 from tests.kit.typed_lines import prints, succeeds
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]
 NETWORK_NAMESPACE = 0x40000000
@@ -56,7 +57,7 @@ def test_a_shard_on_one_host(tmp_path: Path) -> None:
         for n, address in enumerate(places.values()):
             made[n].config_set("cluster-announce-ip", address)
         wanted = {f"{address}:{port}" for port, address in places.items()}
-        eventually(lambda: all({r["address"] for r in nodes_of(made[n]).values()} == wanted for n in range(6)), "moved")
+        wait_for(lambda: all({r["address"] for r in nodes_of(made[n]).values()} == wanted for n in range(6)), "moved")
         settled(made, 3)
 
         printed = adopt(made, Path("elsewhere")).output

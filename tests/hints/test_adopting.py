@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from tests.kit.adopting import KEPT, PASSWORD, adopt, made_by_hand, settled
-from tests.kit.clusters import Lab, eventually, lab, nodes_of
+from tests.kit.clusters import Lab, lab, nodes_of
 from tests.kit.hints import advised
+from tests.kit.waiting import wait_for
 
 from shardwright.frontends.cli import main
 
@@ -28,7 +29,7 @@ def types(line: str) -> None:
 
 
 def assert_adopted(made: Lab, directory: Path, replicas: int) -> None:
-    eventually(lambda: adopt(made, directory, at=0).exit_code == 0, "adopt accepts the cluster", 60)
+    wait_for(lambda: adopt(made, directory, at=0).exit_code == 0, "adopt accepts the cluster", 60)
     text = (directory / "taken/cluster.yml").read_text()
     assert ("\nshards: 3" in text, f"\nreplicas: {replicas}" in text) == (True, True), text
 
@@ -41,12 +42,12 @@ def test_a_third_primary_gets_slots(tmp_path: Path) -> None:
             made[n].execute_command("CLUSTER", "SET-CONFIG-EPOCH", n + 1)
             made[n].execute_command("CLUSTER", "ADDSLOTSRANGE", *slots)
         made[0].execute_command("CLUSTER", "MEET", "127.0.0.1", made.ports[1])
-        eventually(lambda: all(made[n].cluster("info")["cluster_state"] == "ok" for n in range(2)), "they have met")
+        wait_for(lambda: all(made[n].cluster("info")["cluster_state"] == "ok" for n in range(2)), "they have met")
         printed = adopt(made, tmp_path, at=0).output
         add = advised("adopt-too-few-shards", printed, "redis-cli --cluster add-node")
         types(add.replace("HOST:PORT", f"127.0.0.1:{made.ports[2]}"))
-        eventually(lambda: all(made[n].cluster("info")["cluster_state"] == "ok" for n in range(3)), "it has joined")
-        eventually(lambda: all(len(nodes_of(made[n])) == 3 for n in range(3)), "all know it")
+        wait_for(lambda: all(made[n].cluster("info")["cluster_state"] == "ok" for n in range(3)), "it has joined")
+        wait_for(lambda: all(len(nodes_of(made[n])) == 3 for n in range(3)), "all know it")
         types(advised("adopt-too-few-shards", printed, "redis-cli --cluster rebalance"))
         assert_adopted(made, tmp_path, replicas=0)
 

@@ -11,12 +11,13 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import HastyClock, eventually
+from tests.kit.clusters import HastyClock
 from tests.kit.environments import CANARY, client
 from tests.kit.local_cluster import claimed
 from tests.kit.sentinels import machine_in
 from tests.kit.servers import bundled_binary
 from tests.kit.typed_lines import prints, succeeds
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
 
@@ -56,7 +57,7 @@ def test_in_a_cluster(tmp_path: Path) -> None:
         with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as clients:
             clients.mset_nonatomic({f"k{n}": os.urandom(100_000) for n in range(60)})
         replica = client("127.0.0.1", local.ports[5])
-        eventually(lambda: replica.role()[0] == "slave" and replica.dbsize() > 0, "it is a replica")
+        wait_for(lambda: replica.role()[0] == "slave" and replica.dbsize() > 0, "it is a replica")
         replica.execute_command("CLUSTER", "RESET", "SOFT")
         filler = fill_up(data)
         os.truncate(filler, filler.stat().st_size - MIB // 2)
@@ -77,7 +78,7 @@ def test_with_sentinels(tmp_path: Path) -> None:
         machine.more += '\npersistence: {aof: false, save: ["3600 1"]}\nsettings: {repl-diskless-sync-delay: 0}'
         machine.start()
         machine.at(machine.ports[1]).replicaof(machine.address, machine.ports[0])
-        eventually(lambda: machine.at(machine.ports[1]).info()["master_link_status"] == "up", "the other has its copy")
+        wait_for(lambda: machine.at(machine.ports[1]).info()["master_link_status"] == "up", "the other has its copy")
         filler = fill_up(data)
         machine.at(machine.ports[2]).replicaof(machine.address, machine.ports[0])
 
@@ -88,4 +89,4 @@ def test_with_sentinels(tmp_path: Path) -> None:
         assert caught.value.code == "disk-full", caught.value
         assert f"the disk of here:{machine.ports[2]} may be too full for a copy: 0 B are free" in caught.value.message
         filler.unlink()
-        eventually(lambda: machine.at(machine.ports[2]).info()["master_link_status"] == "up", "it has its copy")
+        wait_for(lambda: machine.at(machine.ports[2]).info()["master_link_status"] == "up", "it has its copy")

@@ -12,8 +12,9 @@ import pytest
 import redis
 from tests.kit.environments import CANARY, client
 from tests.kit.hints import advised
-from tests.kit.local_cluster import Local, claimed, read_until, wait_for
+from tests.kit.local_cluster import Local, claimed, read_until
 from tests.kit.typed_lines import prints, succeeds
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]
 KEYS = {f"k{n}": b"saved" for n in range(100)}
@@ -48,7 +49,7 @@ def lost(local: Local) -> Local:
 def test_a_deleted_data_directory(local: Local) -> None:
     port = next(port for port in local.ports if client("127.0.0.1", port).role()[0] == "master")
     data = local.base / f"data/{local.name}/{port}"
-    wait_for(lambda: time.time() - (data / "nodes.conf").stat().st_mtime > 15, 120)  # it exits at its next write
+    wait_for(lambda: time.time() - (data / "nodes.conf").stat().st_mtime > 15, limit=120)  # it exits at its next write
     shutil.rmtree(data)
     printed = prints(DEPLOY, local)
     backup = advised("data-directory-deleted", printed, "shardwright").replace("DIR", "sets")

@@ -11,8 +11,9 @@ import pytest
 import redis
 from tests.kit.environments import CANARY, client
 from tests.kit.hints import advised
-from tests.kit.local_cluster import claimed, wait_for
+from tests.kit.local_cluster import claimed
 from tests.kit.typed_lines import succeeds
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]
 KEYS = {f"key-{n}": f"value-{n}" for n in range(100)}

@@ -10,9 +10,10 @@ from contextlib import contextmanager
 import pytest
 import redis
 from tests.kit.backups import PASSWORD, Site
-from tests.kit.clusters import client, eventually, lab, nodes_of, port_of
+from tests.kit.clusters import client, lab, nodes_of, port_of
 from tests.kit.hints import advised
 from tests.kit.typed_lines import prints, succeeds
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
 from shardwright.model.option_words import for_environment
@@ -60,7 +61,7 @@ def deaf(*servers: redis.Redis) -> Iterator[None]:
 
 def proves_soon(line: str, code: str) -> None:
     """The line is typed until it proves the cluster, without this code."""
-    eventually(lambda: bool(re.search(r"(?m)^\S*\s*proved", told := prints(line))) and f"[{code}]" not in told, code)
+    wait_for(lambda: bool(re.search(r"(?m)^\S*\s*proved", told := prints(line))) and f"[{code}]" not in told, code)
 
 
 def test_a_server_that_refuses_writes(site: Site) -> None:
@@ -97,7 +98,7 @@ def test_a_closed_bus_port(site: Site) -> None:
     usual = server.config_get("cluster-node-timeout")["cluster-node-timeout"]
     with deaf(server):
         server.config_set("cluster-node-timeout", 200)
-        eventually(lambda: any("fail?" in row["flags"] for row in nodes_of(server).values()), "it misses the others")
+        wait_for(lambda: any("fail?" in row["flags"] for row in nodes_of(server).values()), "it misses the others")
         printed = prints(VERIFY)
         server.config_set("cluster-node-timeout", usual)
     proves_soon(advised("link-down", printed, "shardwright"), "link-down")

@@ -10,8 +10,8 @@ import redis
 from redis.crc import key_slot
 from tests.kit.environments import logs_in
 from tests.kit.hints import DEPLOY, DRIFT, HERE, VERIFY, Case, Project
-from tests.kit.local_cluster import wait_for
 from tests.kit.ports import block
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 

@@ -10,7 +10,8 @@ import redis
 from tests.kit.clusters import client
 from tests.kit.hints import DEPLOY, HERE, VERIFY, advised
 from tests.kit.quick_project import QuickProject, project_in
-from tests.kit.sentinels import OPTIONS, PASSWORD, wait_for
+from tests.kit.sentinels import OPTIONS, PASSWORD
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(400)]
 

@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.test_sentinels_local import Deployment, wait_for
+from tests.integration.test_sentinels_local import Deployment
 from tests.kit.environments import CANARY
 from tests.kit.hints import advised
 from tests.kit.ports import block
 from tests.kit.servers import Servers
 from tests.kit.typed_lines import prints, succeeds
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]
 VERIFY = "shardwright verify ."
@@ -62,7 +63,7 @@ def test_a_replica_that_is_gone(made: Deployment, sentinel: redis.Redis, tmp_pat
     port = made.ports[-1] + 1
     with Servers(tmp_path, [port], settings={"cluster-enabled": "no"}, password=CANARY):
         made.at(port).replicaof("127.0.0.1", made.primary())
-        wait_for(lambda: len(sentinel.sentinel_slaves("cache")) == 3)
+        wait_for(lambda: len(sentinel.sentinel_slaves("cache")) == 3, limit=120)
     succeeds(advised("sentinel-counts", prints(VERIFY, made), "shardwright"), made)
     assert len(sentinel.sentinel_slaves("cache")) == 2
 
@@ -84,8 +85,8 @@ def test_a_sentinel_whose_clock_has_jumped(made: Deployment, sentinel: redis.Red
     os.kill(pid, signal.SIGSTOP)
     time.sleep(2.5)  # a pause of more than 2 s counts as a jump
     os.kill(pid, signal.SIGCONT)
-    wait_for(lambda: sentinel.info("sentinel")["sentinel_tilt"])
+    wait_for(lambda: sentinel.info("sentinel")["sentinel_tilt"], limit=120)
     status = advised("sentinels-unsettled", prints("shardwright plan .", made), "shardwright")
     assert "[sentinel-tilt]" in prints(status, made)
-    wait_for(lambda: not sentinel.info("sentinel")["sentinel_tilt"])
+    wait_for(lambda: not sentinel.info("sentinel")["sentinel_tilt"], limit=120)
     succeeds("shardwright plan .", made)

@@ -9,7 +9,7 @@ import pytest
 import redis
 from tests.kit.environments import Environment, Result, logs_in
 from tests.kit.lab import Lab, LabHost
-from tests.kit.sentinels import wait_for
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(900)]

@@ -7,11 +7,11 @@ from contextlib import suppress
 import pytest
 import redis
 from tests.kit.blueprint_site import connect
-from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, client
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
 from tests.kit.oom_killer import kill_for_memory, pid_of
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(600)]
 UNIT = "shardwright-trial@6379"
@@ -51,7 +51,7 @@ def test_the_replica_takes_over_with_all_confirmed_writes(shard: list[LabHost], 
         kill_for_memory(pid_of(old, server), server, "{b}")
     else:
         old.exec(f"systemctl {words}", check=False)
-    eventually(lambda: told(heir, "role") == "master", "the replica is the primary")
-    eventually(lambda: told(old, "run_id") not in ("", process), "the old primary has restarted")
-    eventually(lambda: told(old, "master_link_status") == "up", "the old primary follows")
+    wait_for(lambda: told(heir, "role") == "master", "the replica is the primary")
+    wait_for(lambda: told(old, "run_id") not in ("", process), "the old primary has restarted")
+    wait_for(lambda: told(old, "master_link_status") == "up", "the old primary follows")
     assert client(heir.address, 6379).mget(keys) == [words] * 500

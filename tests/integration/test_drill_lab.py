@@ -9,11 +9,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import eventually
 from tests.kit.environments import ROOT, client
 from tests.kit.hints import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 FASTER = "settings: {cluster-node-timeout: 3000}"
@@ -144,7 +144,7 @@ def test_two_primaries_in_one_zone_are_parted_as_the_hint_says(cluster: Deployed
 
     replica = next(server for h in cluster.hosts if (server := client(h.address, 6379)).role()[0] == "slave")
     replica.execute_command("CLUSTER FAILOVER", "TAKEOVER")
-    eventually(lambda: len(found := zones()) == 3 and len({*found}) == 2, "one zone has two of three primaries")
+    wait_for(lambda: len(found := zones()) == 3 and len({*found}) == 2, "one zone has two of three primaries")
     said = cluster.shardwright("verify", ".").out
     done = cluster.shardwright(*shlex.split(advised("zone-loss-fatal", said, "shardwright"))[1:])
     assert (done.proved, zones()) == (True, ["a", "b", "c"]), done

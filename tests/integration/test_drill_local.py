@@ -15,7 +15,8 @@ import pytest
 import redis
 from tests.kit.environments import CANARY, ROOT, client
 from tests.kit.hints import advised
-from tests.kit.local_cluster import Local, claimed, read_until, wait_for
+from tests.kit.local_cluster import Local, claimed, read_until
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 FASTER = "settings: {cluster-node-timeout: 2000}"
@@ -148,7 +149,7 @@ def test_a_host_repairs_itself_if_the_drill_is_killed(local: Local, tmp_path: Pa
     words = ["sh", str(tmp_path / "script"), str(tmp_path)]
     done = subprocess.run(words, env=environ, capture_output=True, text=True, timeout=30, check=False)
     assert "struck" in done.stdout, done
-    wait_for(lambda: not up(port), 8)
+    wait_for(lambda: not up(port), limit=8)
     wait_for(lambda: up(port))
     places = (tmp_path, Path("/run"))
     wait_for(lambda: not any([*place.glob(f"shardwright-drill-*-{local.name}")] for place in places))

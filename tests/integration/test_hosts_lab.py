@@ -9,8 +9,6 @@ import shutil
 import signal
 import subprocess
 import threading
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -19,6 +17,7 @@ from tests.kit.hints import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import ENGINES, EXPORTER, Deployed
 from tests.kit.metrics import scrape
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -370,13 +369,6 @@ def repository(host: LabHost, packages: str, more: str = "X-More: none") -> None
     host.exec(["sh", "-c", script])
 
 
-def wait_for(what: Callable[[], bool], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not what():
-        assert time.monotonic() < end, "not within the limit"
-        time.sleep(0.05)
-
-
 def test_the_files_of_a_host_say_nothing_to_its_other_users(three: Deployed) -> None:
     assert three.run().proved
     search = "grep -rl --exclude-dir=proc --exclude-dir=sys 'can4r[y]-' / 2>/dev/null; true"
@@ -398,10 +390,10 @@ def test_a_bus_port_closed_one_way_is_named_by_pair(lab: Lab, three: Deployed) -
 
     # Cut between two hosts alone, both are still reached by the third, and the cluster says that it is ok.
     lab.faults.block_port(two, 16379, one)
-    wait_for(lambda: (found := three.run("verify")).code == 1 and found.out.count("[link-down]") == 2, 90)
+    wait_for(lambda: (found := three.run("verify")).code == 1 and found.out.count("[link-down]") == 2, limit=90)
     assert all("cluster_state:ok" in raw_info(host) for host in three.hosts)
     lab.faults.heal(two)
-    wait_for(lambda: three.run("verify").proved, 90)
+    wait_for(lambda: three.run("verify").proved, limit=90)
 
 
 def test_through_a_jump_host_that_is_a_member_and_with_keys_of_hosts_that_are_new(three: Deployed) -> None:

@@ -20,9 +20,10 @@ import redis
 from tests.kit.blueprint_site import connect
 from tests.kit.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
 from tests.kit.hints import advised
-from tests.kit.local_cluster import Local, claimed, read_until, wait_for
+from tests.kit.local_cluster import Local, claimed, read_until
 from tests.kit.login_writer import knocking
 from tests.kit.oom_killer import kill_for_memory
+from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
 
 pytestmark = pytest.mark.engine
@@ -368,7 +369,7 @@ def test_a_rolling_restart_loses_no_write(local: Local) -> None:
     assert re.search(r"^tcp-backlog 600$", local.config(local.ports[0]), re.MULTILINE)
     with writing(local.ports[0], CANARY) as told:
         deploy = local.start()
-        wait_for(lambda: bool(set(local.servers()) - set(map(int, before))), 60)
+        wait_for(lambda: bool(set(local.servers()) - set(map(int, before))), limit=60)
         deploy.kill()
         deploy.communicate(timeout=30)
         result = local.run()

@@ -22,7 +22,8 @@ from tests.kit.certificates import Authority, openssl, served_certificate
 from tests.kit.environments import CANARY, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
-from tests.kit.pods import Pods, import_engine, pods_of, start_by_hand, wait_for
+from tests.kit.pods import Pods, import_engine, pods_of, start_by_hand
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 USERS = """\

@@ -12,8 +12,9 @@ import pytest
 import redis
 from tests.kit.environments import CANARY, SHARDWRIGHT, logs_in
 from tests.kit.kubernetes import KubernetesCluster
-from tests.kit.pods import Pods, import_engine, pods_of, wait_for
+from tests.kit.pods import Pods, import_engine, pods_of
 from tests.kit.tool_image import tool_image
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 KEYS = {f"key-{n}": random.Random(n).randbytes(10_000) for n in range(300)}
@@ -108,7 +109,7 @@ def run_job(pods: Pods, cron_job: str) -> str:
     """Start a job as its schedule would, and wait for its first pod to end. Returns the log if it succeeded."""
     pods.kubectl("create", "job", cron_job, f"--from=cronjob/{cron_job}")
     phase = ("get", "pods", f"--selector=job-name={cron_job}", "--output=jsonpath={.items[*].status.phase}")
-    wait_for(lambda: {*pods.kubectl(*phase).split()} & {"Succeeded", "Failed"}, 400)
+    wait_for(lambda: {*pods.kubectl(*phase).split()} & {"Succeeded", "Failed"}, limit=400)
     log = pods.kubectl("logs", f"--selector=job-name={cron_job}", "--tail=100")
     assert pods.kubectl(*phase) == "Succeeded", log
     return log

@@ -21,8 +21,9 @@ from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
 from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
-from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand, wait_for
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand
 from tests.kit.sentinel_pods import import_redis_7
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]

@@ -13,7 +13,8 @@ from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.kubernetes.node import Node
 from tests.kit.kubernetes.node_ssh import ssh_to_nodes
-from tests.kit.pods import Pods, import_engine, pods_of, start_by_hand, wait_for
+from tests.kit.pods import Pods, import_engine, pods_of, start_by_hand
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -79,8 +80,10 @@ def test_a_deploy_makes_a_pod_that_was_deleted_with_its_stateful_set(pods: Pods)
 
 def test_a_deploy_makes_the_service_without_which_a_pod_does_not_start(pods: Pods) -> None:
     pods.kubectl("delete", "service/cache-shard-2-1", "pod/cache-shard-2-1")
-    wait_for(lambda: "[service-missing]" in pods.kubectl("get", "pods", "--output=jsonpath={.items[*].status}"), 120)
-    wait_for(lambda: "CrashLoopBackOff" in pods.kubectl("get", "pods"), 120)
+    wait_for(
+        lambda: "[service-missing]" in pods.kubectl("get", "pods", "--output=jsonpath={.items[*].status}"), limit=120
+    )
+    wait_for(lambda: "CrashLoopBackOff" in pods.kubectl("get", "pods"), limit=120)
     does(pods, advised("service-missing", fails(pods, "shardwright verify ."), "shardwright"))
     assert (len(pods.clients()), pods.whole()) == (6, True)
 
@@ -119,7 +122,7 @@ def test_the_scripts_for_hosts_name_the_commands_for_pods(pods: Pods) -> None:
     assert len(before - pods.uids()) == 1
     remove = advised("hosts-only", fails(pods, f"pyinfra -y inventory.py {ROOT}/deploy/remove.py"), "shardwright")
     does(pods, f"{remove} {advised('hazard-not-allowed', fails(pods, remove), '--data')}")
-    wait_for(lambda: not pods.uids(), 120)
+    wait_for(lambda: not pods.uids(), limit=120)
 
 
 def test_hints_lead_from_the_pods_of_another_to_their_adoption(environment: Pods, tmp_path: Path) -> None:

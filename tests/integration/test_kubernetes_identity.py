@@ -14,8 +14,9 @@ import redis
 from tests.kit.environments import CANARY
 from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
-from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, wait_for
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.sentinel_pods import MODE, SentinelPods
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(900)]
 KEYS = {f"key-{n}": f"value-{n}." for n in range(100)}

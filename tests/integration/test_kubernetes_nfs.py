@@ -15,7 +15,8 @@ from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesCluster, KubernetesLab, worker
 from tests.kit.kubernetes.guest_node import ON_GUEST, GuestNode, guest_node
 from tests.kit.lab.guest import NfsServer
-from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, wait_for
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800)]
 KEYS = {f"key-{n}": f"value-{n}." for n in range(100)}
@@ -83,7 +84,7 @@ def test_data_on_nfs_outlives_its_pods_and_all_objects_of_kubernetes(site: Site,
 
         old = pods.uids()
         site.lab.kubectl(f"--namespace={space}", "delete", "pods", "--all", timeout=300)
-        wait_for(pods.whole, 300)
+        wait_for(pods.whole, limit=300)
         assert (pods.uids() & old, lost_writes(pods.address(), KEYS)) == (set(), 0)
 
     with site.namespace(space, tmp_path) as pods:

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 from tests.kit.environments import ROOT
 from tests.kit.kubernetes import KubernetesCluster
-from tests.kit.pods import Pods, import_engine, pods_of, wait_for
+from tests.kit.pods import Pods, import_engine, pods_of
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(600)]
 

@@ -18,8 +18,9 @@ from tests.kit.certificates import openssl, served_certificate
 from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.metrics import labels, scrape
-from tests.kit.pods import Pods, import_engine, pods_of, wait_for
+from tests.kit.pods import Pods, import_engine, pods_of
 from tests.kit.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
+from tests.kit.waiting import wait_for
 
 from shardwright.spec.sidecars import EXPORTER, HAPROXY
 
@@ -283,7 +284,7 @@ def test_a_backup_brings_the_data_back_to_new_volumes(empty: SentinelPods) -> No
     code, said = empty.pods.run("backup", "--to", "sets")
     assert code == 0, said
     assert empty.pods.run("remove", "--data", "confirm_data=cache")[0] == 0
-    wait_for(lambda: not empty.pods.kubectl("get", "pvc", "--output=name"), 150)
+    wait_for(lambda: not empty.pods.kubectl("get", "pvc", "--output=name"), limit=150)
     empty.deploy("--data", "from_backup=sets")
     assert everywhere(empty, "saved")
 

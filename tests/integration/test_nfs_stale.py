@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 import redis
 from tests.integration.test_nfs import Host, nfs
-from tests.kit.clusters import eventually
 from tests.kit.lab import Lab
 from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.network import network_of
 from tests.kit.servers import bundled_binary
+from tests.kit.waiting import wait_for
 
 from shardwright.app import remount
 from shardwright.app.environment import load
@@ -103,7 +103,7 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
     assert (primary.role()[0], primary.dbsize() > 0) == (b"master", True)
     assert remount.preview_remount(session()) == ()
     nodes = nfs.directory / "h1/stale/7001/nodes.conf"  # a server exits if it can't save it, so gossip must be over
-    eventually(lambda: time.time() - nodes.stat().st_mtime > 20, "the primary has heard all news", 300)
+    wait_for(lambda: time.time() - nodes.stat().st_mtime > 20, "the primary has heard all news", 300)
 
     nfs.stop()
     shutil.rmtree(nfs.directory / "h1")
@@ -112,7 +112,7 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
     host.guest.exec("! stat -f /srv/data", timeout=300)
     assert primary.ping(), "PING does not notice"
     primary.bgsave()
-    eventually(lambda: primary.info("persistence")["rdb_last_bgsave_status"] == "err", "the snapshot has failed")
+    wait_for(lambda: primary.info("persistence")["rdb_last_bgsave_status"] == "err", "the snapshot has failed")
     with session().context() as context:
         (found,) = (f for f in environment.mode.status(context).findings if f.code == "persistence-failing")
     assert (found.subject, "storage remount" in found.hint) == ("h1:7001", True)

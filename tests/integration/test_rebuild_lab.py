@@ -17,11 +17,11 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.integration.test_nfs import nfs
 from tests.integration.test_rebuild_local import KEYS, LIBRARY
-from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT, Environment, client
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import Guest, NfsServer, own_kernel
 from tests.kit.lab_cluster import Deployed
+from tests.kit.waiting import wait_for
 
 from shardwright.spec.mounts import NFS_OPTIONS
 
@@ -187,7 +187,7 @@ def assert_outage_as_told(site: Environment, host: LabHost, nfs: NfsServer) -> N
     counts = [one.incr("count")]
     nfs.stop()
     with pytest.raises(redis.TimeoutError):
-        eventually(lambda: counts.append(one.incr("count")), "the server stops", 120)
+        wait_for(lambda: counts.append(one.incr("count")), "the server stops", 120)
     with pytest.raises(redis.TimeoutError):
         one.ping()
     checked = site.shardwright("storage", "check", ".")
@@ -195,8 +195,8 @@ def assert_outage_as_told(site: Environment, host: LabHost, nfs: NfsServer) -> N
     assert re.search(r"\[storage-silent\] h1.*/srv/data", checked.err), checked
     nfs.start()
     files = [*nfs.directory.rglob("*.aof")]
-    eventually(lambda: sum(f.read_bytes().count(b"\ncount\r") for f in files) >= counts[-1], "all is saved", 300)
-    eventually(lambda: site.shardwright("status", ".").code == 0, "the servers go on", 120)
+    wait_for(lambda: sum(f.read_bytes().count(b"\ncount\r") for f in files) >= counts[-1], "all is saved", 300)
+    wait_for(lambda: site.shardwright("status", ".").code == 0, "the servers go on", 120)
 
 
 def test_an_nfs_server_goes_away_and_later_loses_its_export(lab: Lab, nfs: NfsServer, tmp_path: Path) -> None:
@@ -220,4 +220,4 @@ def test_an_nfs_server_goes_away_and_later_loses_its_export(lab: Lab, nfs: NfsSe
         said = succeed(site, f"restore . --from sets --allow kills-primary,adopts-mount,{allow}")
         assert TOOK.search(said)
         assert_back(host, 3, KEYS)
-        eventually(lambda: any(b"key-599" in f.read_bytes() for f in export.rglob("*.aof")), "it is on the export", 60)
+        wait_for(lambda: any(b"key-599" in f.read_bytes() for f in export.rglob("*.aof")), "it is on the export", 60)

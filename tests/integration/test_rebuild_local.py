@@ -19,13 +19,13 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.integration.test_sentinels_local import Deployment, is_proved
 from tests.kit.ansible_runs import BIN
-from tests.kit.clusters import eventually
 from tests.kit.environments import CANARY, ROOT, client
 from tests.kit.local_cluster import Local, claimed, read_until
 from tests.kit.ports import block
 from tests.kit.repeating import repeating
 from tests.kit.servers import bundled_binary
 from tests.kit.stale_readers import stale_readers
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 KEYS = {f"key-{n}": f"value-{n}" for n in range(600)}
@@ -87,7 +87,7 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
                     refused = local.run()
                     assert (refused.code, "[restore-unfinished]" in refused.err) == (4, True), refused
                     assert not entered
-            eventually(lambda: bool(entered), "a client logs in after the data is complete")
+            wait_for(lambda: bool(entered), "a client logs in after the data is complete")
             done = local.run("restore", "--data", "from_backup=sets")
         assert done.proved, done
         assert {(port, keys) for port, keys in entered if keys < held[port]} == set()

@@ -17,9 +17,10 @@ import redis
 from tests.integration.test_hosts_local import local
 from tests.integration.test_rebuild_local import clients_at_the_door, killed_pyinfra
 from tests.kit.backups import PASSWORD, Site, engine, fill_in, program, run
-from tests.kit.clusters import eventually, lab
+from tests.kit.clusters import lab
 from tests.kit.environments import CANARY, Result, client
 from tests.kit.local_cluster import Local, read_until
+from tests.kit.waiting import wait_for
 
 from shardwright.platforms.hosts.preflight import LEAST_FREE_KIB
 
@@ -245,9 +246,7 @@ def test_a_server_that_restarts_fails_the_proof(backups: Backups, local: Local) 
     run.send_signal(signal.SIGSTOP)
     service = local.base / f"prefix/{local.name}/shardwright-service"
     subprocess.run([service, "restart", str(local.ports[0])], check=True, capture_output=True, timeout=120)
-    eventually(
-        lambda: {client_of(local, p).cluster("info")["cluster_state"] for p in local.ports} == {"ok"}, "all serve"
-    )
+    wait_for(lambda: {client_of(local, p).cluster("info")["cluster_state"] for p in local.ports} == {"ok"}, "all serve")
     run.send_signal(signal.SIGCONT)
     assert f"here:{local.ports[0]} has restarted" in run.communicate(timeout=240)[1]
     assert run.returncode == 5

@@ -14,6 +14,7 @@ from redis.sentinel import MasterNotFoundError, Sentinel
 from tests.kit.ansible_runs import Played
 from tests.kit.environments import CANARY, Result, client, logs_in
 from tests.kit.lab import Lab, LabHost
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
@@ -72,13 +73,6 @@ class Deployment(Played):
     def replicas(self) -> set[str]:
         """Addresses of the replicas that the Sentinels take for well."""
         return {address for address, _ in self.client.discover_slaves("cache")}
-
-
-def wait_for(done: Callable[[], object]) -> None:
-    end = time.monotonic() + LIMIT
-    while not done():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.1)
 
 
 def through_haproxy(host: LabHost | None) -> str | None:

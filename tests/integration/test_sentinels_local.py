@@ -11,8 +11,7 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -25,6 +24,7 @@ from tests.kit.certificates import openssl, served_certificate
 from tests.kit.environments import CANARY, NEXT, ROOT, Environment, Result, logs_in, watched_arguments
 from tests.kit.metrics import EXPORTER, alert_metrics, labels, scrape
 from tests.kit.ports import block
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 pytestmark = pytest.mark.engine
@@ -85,7 +85,7 @@ class Deployment(Environment):
         """As `kill -9` does; returns when the process is gone."""
         pid = int((self.base / f"run/{self.name}/{port}/server.pid").read_text())
         os.kill(pid, signal.SIGKILL)
-        wait_for(lambda: not Path(f"/proc/{pid}/cwd").exists())
+        wait_for(lambda: not Path(f"/proc/{pid}/cwd").exists(), limit=LIMIT)
 
     def script(self, name: str, verb: str, port: int) -> str:
         """Run `shardwright-service` or `shardwright-guard`, which must succeed. Returns what it printed."""
@@ -102,13 +102,6 @@ class Deployment(Environment):
                     os.kill(int(entry.name), signal.SIGKILL)
             except OSError:
                 continue
-
-
-def wait_for(done: Callable[[], object], limit: float = LIMIT) -> None:
-    end = time.monotonic() + limit
-    while not done():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.05)
 
 
 def is_proved(result: Result) -> bool:
@@ -158,9 +151,9 @@ def test_the_pages_client_works_with_the_password_that_it_tells_how_to_give(depl
 def test_after_a_failover_the_new_primary_stays_and_the_old_one_follows_it(deployed: Deployment) -> None:
     old = deployed.primary()
     deployed.kill(old)
-    wait_for(lambda: deployed.primary() not in (0, old))
+    wait_for(lambda: deployed.primary() not in (0, old), limit=LIMIT)
     new = deployed.primary()
-    wait_for(lambda: deployed.at(new).role()[0] == "master")
+    wait_for(lambda: deployed.at(new).role()[0] == "master", limit=LIMIT)
     found = deployed.run("verify")
     assert (found.code, "node-silent" in found.out) == (1, True), found
     again = deployed.run()
@@ -210,13 +203,13 @@ def stop_under_a_writer(made: Deployment, ca: Path | None = None) -> None:
         (new,) = [port for port in made.ports if port != old and made.at(port).role()[0] == "master"]
         assert {int(made.at(port).sentinel_master("cache")["port"]) for port in watching} == {new}
         keys = made.at(new).info("commandstats")["cmdstat_set"]["calls"]
-        wait_for(lambda: made.at(new).info("commandstats")["cmdstat_set"]["calls"] > keys + 1)
+        wait_for(lambda: made.at(new).info("commandstats")["cmdstat_set"]["calls"] > keys + 1, limit=LIMIT)
     print(f"\nlongest time without a write: {told.gap:.2f} s")
     assert made.at(new).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
     for port in watching:  # nobody else can tell the server whom to follow
         made.script("service", "stop", port)
     made.script("service", "start", old)
-    wait_for(lambda: made.at(old).info("replication").get("master_link_status") == "up")
+    wait_for(lambda: made.at(old).info("replication").get("master_link_status") == "up", limit=LIMIT)
     assert made.at(old).role()[:3] == ["slave", "127.0.0.1", new]
 
 
@@ -307,20 +300,20 @@ def test_haproxy_leads_to_the_primary_and_nowhere_without_a_majority(deployed: D
             proxy.close()
         return found
 
-    wait_for(lambda: leading() == {old})
+    wait_for(lambda: leading() == {old}, limit=LIMIT)
     with deployed.at(old + 5).client() as held:
         assert held.set("through", "haproxy")
         for port in deployed.ports[1:]:
             deployed.kill(port + 20_000)
-        wait_for(lambda: leading() == {0})
+        wait_for(lambda: leading() == {0}, limit=LIMIT)
         with pytest.raises(redis.ConnectionError):
             held.ping()
     assert deployed.at(old).role()[0] == "master", "only the Sentinels are gone"
     assert is_proved(deployed.run())
 
-    wait_for(lambda: leading() == {old})
+    wait_for(lambda: leading() == {old}, limit=LIMIT)
     deployed.kill(old)
-    wait_for(lambda: len(leading() - {0, old}) == 1 and 0 not in leading())
+    wait_for(lambda: len(leading() - {0, old}) == 1 and 0 not in leading(), limit=LIMIT)
     assert leading() == {deployed.primary()}
     assert proxies[0].get("through") == "haproxy"
     for port in {*deployed.ports} - {old}:

@@ -8,7 +8,7 @@ import pytest
 from tests.kit.environments import CANARY
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
-from tests.kit.local_cluster import wait_for
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 CONFIG = "/etc/shardwright/trial"
@@ -46,7 +46,9 @@ def test_certificates_are_renewed_through_ssh_and_a_crashed_server_asks_its_repl
     crashed = next(host for host in hosts if "role:master" in ask(host, "INFO", "replication"))
     crashed.exec(["kill", "-9", started[crashed.name]])
     said = "has taken over: this server starts as its replica"
-    wait_for(lambda: said in crashed.exec(["journalctl", "-q", "-o", "cat", "-u", "shardwright-trial@6379"]).stdout, 60)
+    wait_for(
+        lambda: said in crashed.exec(["journalctl", "-q", "-o", "cat", "-u", "shardwright-trial@6379"]).stdout, limit=60
+    )
     assert cluster.run().proved
 
 
@@ -82,5 +84,5 @@ def test_a_running_cluster_takes_tls_and_a_server_starts_again_with_it(lab: Lab,
     own = ("-p", "6479")
     primary = next(host for host in hosts if "role:master" in ask(host, *own, "INFO", "replication"))
     assert primary.exec(["systemctl", "restart", "shardwright-trial@6379"]).returncode == 0
-    wait_for(lambda: "master_link_status:up" in ask(primary, *own, "INFO", "replication"), 60)
+    wait_for(lambda: "master_link_status:up" in ask(primary, *own, "INFO", "replication"), limit=60)
     assert cluster.run().proved

@@ -15,9 +15,10 @@ import redis
 from tests.kit.ansible_runs import Played
 from tests.kit.certificates import Authority, openssl
 from tests.kit.environments import CANARY
-from tests.kit.local_cluster import Local, claimed, read_until, wait_for
+from tests.kit.local_cluster import Local, claimed, read_until
 from tests.kit.metrics import EXPORTER, alert_metrics, scrape
 from tests.kit.servers import bundled_binary
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.model.certificates import Leaf

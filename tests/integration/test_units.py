@@ -12,8 +12,7 @@ import stat
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,6 +21,7 @@ import redis
 from tests.kit.blueprint_site import Site, connect, hash_without_passwords, site
 from tests.kit.ports import fixed_ports
 from tests.kit.specs import NASTY, SPECS, blueprint_of
+from tests.kit.waiting import wait_for
 
 from shardwright.spec.model import Persistence
 
@@ -197,13 +197,6 @@ def fill(made: Site) -> None:
         for n in range(100):
             pipe.set(f"key:{n}", n)
         pipe.execute()
-
-
-def wait_for(condition: Callable[[], bool], what: str, limit: float = 60) -> None:
-    end = time.monotonic() + limit
-    while not condition():
-        assert time.monotonic() < end, f"not within {limit} s: {what}"
-        time.sleep(0.02)
 
 
 def keys(made: Site) -> int:

@@ -10,11 +10,12 @@ from collections.abc import Iterator
 
 import pytest
 import redis
-from tests.integration.test_units_systemd import answers, lay_out, wait_for
+from tests.integration.test_units_systemd import answers, lay_out
 from tests.kit.blueprint_site import connect
 from tests.kit.lab.lab import Lab, LabHost
 from tests.kit.oom_killer import kill_for_memory, pid_of
 from tests.kit.specs import NASTY
+from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import topology_of
 from shardwright.model.secret import Secret

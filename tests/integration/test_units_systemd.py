@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 import pytest
@@ -12,6 +12,7 @@ import redis
 from tests.kit.blueprint_site import connect, hash_without_passwords
 from tests.kit.lab.lab import Lab, LabHost
 from tests.kit.specs import NASTY
+from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import topology_of
 from shardwright.model.secret import Secret
@@ -87,13 +88,6 @@ def running(site: tuple[LabHost, Blueprint]) -> Running:
     client = connect(where.host, where.port, NASTY)
     wait_for(lambda: answers(client), "the server answers")
     return host, found, client
-
-
-def wait_for(condition: Callable[[], bool], what: str, limit: float = 60) -> None:
-    end = time.monotonic() + limit
-    while not condition():
-        assert time.monotonic() < end, f"not within {limit} s: {what}"
-        time.sleep(0.1)
 
 
 def answers(client: redis.Redis) -> bool:

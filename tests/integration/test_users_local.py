@@ -17,8 +17,9 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.kit.environments import CANARY, Result, logs_in, watched_arguments
-from tests.kit.local_cluster import Local, claimed, wait_for
+from tests.kit.local_cluster import Local, claimed
 from tests.kit.login_writer import knocking
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 

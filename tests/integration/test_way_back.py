@@ -20,8 +20,8 @@ from tests.kit import ways_back
 from tests.kit.certificates import Authority
 from tests.kit.environments import Environment, Result
 from tests.kit.lab import Lab
-from tests.kit.local_cluster import wait_for
 from tests.kit.ports import block
+from tests.kit.waiting import wait_for
 from tests.kit.ways_back import PASSWORDS, Fields, Way
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
@@ -163,7 +163,7 @@ def come_back(deployment: Deployment, way: Way, says: str) -> Result:
     ):
         command, ports, place = unnamed.groups()
         subprocess.run(f"{command}; for port in {ports}; do rm {place}/$port.*; done", shell=True, check=True)
-        wait_for(lambda: deployment.deploy({}).code == 0, 300)  # Sentinels take a while to miss the others
+        wait_for(lambda: deployment.deploy({}).code == 0, limit=300)  # Sentinels take a while to miss the others
         done = deployment.deploy({})
     for step in (*way.detour, {}) if way.detour else ():
         done = deployment.deploy(step)

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from click.testing import CliRunner, Result
-from tests.kit.clusters import Lab, eventually, nodes_of
+from tests.kit.clusters import Lab, nodes_of
+from tests.kit.waiting import wait_for
 
 from shardwright.frontends.cli import main
 
@@ -26,10 +27,10 @@ def made_by_hand(
             made[n].execute_command("CLUSTER", "ADDSLOTSRANGE", *slots[n].split())
     for n, port in enumerate(made.ports[1:], 1):
         made[0].execute_command("CLUSTER", "MEET", "127.0.0.1", port)
-        eventually(lambda at=n: len(nodes_of(made[at])) > 1, "the node was met")  # type: ignore[misc]
+        wait_for(lambda at=n: len(nodes_of(made[at])) > 1, "the node was met")  # type: ignore[misc]
     ids = [made[n].execute_command("CLUSTER", "MYID") for n in range(len(made.ports))]
     for n in range(len(made.ports)):
-        eventually(lambda at=n: set(nodes_of(made[at])) == set(ids), "every node knows all")  # type: ignore[misc]
+        wait_for(lambda at=n: set(nodes_of(made[at])) == set(ids), "every node knows all")  # type: ignore[misc]
     for n, leader in enumerate(follows, primaries):
         made[n].execute_command("CLUSTER", "REPLICATE", ids[int(leader)])
     settled(made, primaries)
@@ -50,11 +51,9 @@ def settled(made: Lab, primaries: int) -> None:
         told = made[at].info("replication")
         return bool(told["role"] == "master" or told["master_link_status"] == "up")
 
-    eventually(whole, "one picture", 60)
-    eventually(lambda: all(map(linked, range(len(made.ports)))), "all replicas linked", 60)
-    eventually(
-        lambda: all(made[n].execute_command("CLUSTER INFO")["cluster_state"] == "ok" for n in range(6)), "ok", 60
-    )
+    wait_for(whole, "one picture", 60)
+    wait_for(lambda: all(map(linked, range(len(made.ports)))), "all replicas linked", 60)
+    wait_for(lambda: all(made[n].execute_command("CLUSTER INFO")["cluster_state"] == "ok" for n in range(6)), "ok", 60)
 
 
 def adopt(made: Lab, directory: Path, *options: str, at: int = 4) -> Result:

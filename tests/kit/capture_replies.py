@@ -19,7 +19,8 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from tests.kit.clusters import Lab, eventually, fill, lab, nodes_of, port_of
+from tests.kit.clusters import Lab, fill, lab, nodes_of, port_of
+from tests.kit.waiting import wait_for
 
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.parsing import look_commands
@@ -90,8 +91,8 @@ def main(binary: Path) -> None:
         made[3].config_set("masterauth", "not-the-password")
         made[0].execute_command("CLIENT", "KILL", "TYPE", "replica")
         made.servers[5].kill()
-        eventually(lambda: any("fail" in r["flags"] for r in nodes_of(made[1]).values()), "the replica is failed")
-        eventually(lambda: made[3].info("replication")["master_link_status"] == "down", "the link is down")
+        wait_for(lambda: any("fail" in r["flags"] for r in nodes_of(made[1]).values()), "the replica is failed")
+        wait_for(lambda: made[3].info("replication")["master_link_status"] == "down", "the link is down")
         capture(made, "broken")
 
 

@@ -18,6 +18,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.kit.ports import block
 from tests.kit.servers import LocalAddresses, Server, Servers
+from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.model.endpoint import Endpoint
@@ -244,7 +245,7 @@ def assert_proved(made: Lab, *, live: Mapping[str, str] | None = None) -> None:
     views = []
     for node in members:
         one = client(port_of(node), made.password, made.transport.endpoint(node).host)
-        eventually(partial(linked, one), f"{node.name} is linked to all")
+        wait_for(partial(linked, one), f"{node.name} is linked to all")
         rows = met(one)
         assert {r["port"] for r in rows.values()} == {port_of(n) for n in members}, node.name
         assert not [r for r in rows.values() if {"fail", "fail?", "noaddr"} & set(r["flags"])], rows
@@ -302,14 +303,6 @@ def fail_over(replica: redis.Redis) -> None:
                 return
             time.sleep(0.02)
     raise AssertionError("five failovers by hand, and it does not lead")
-
-
-def eventually(holds: Callable[[], bool], what: str, limit: float = 60.0) -> None:
-    """Wait until `holds` is true, for at most `limit` seconds."""
-    deadline = time.monotonic() + limit
-    while not holds():
-        assert time.monotonic() < deadline, f"not within {limit:g} s: {what}"
-        time.sleep(0.05)
 
 
 def found(report: Report, code: str) -> list[Finding]:

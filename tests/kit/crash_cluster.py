@@ -21,6 +21,7 @@ from redis.exceptions import RedisClusterException
 from tests.kit.blueprint_site import Site, connect, site
 from tests.kit.ports import block
 from tests.kit.servers import LocalAddresses
+from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
@@ -35,14 +36,6 @@ from shardwright.spec.model import Persistence
 SNAPSHOTS = Persistence(aof=False, save=((3600, 1),))
 EVERYSEC = Persistence(aof=True, save=())
 PASSWORD = 'it\'s "safe" #1 $HOME \\n ünïcödé'
-
-
-def wait_for(condition: Callable[[], bool], what: str, limit: float = 60) -> None:
-    """Wait until the condition is true."""
-    end = time.monotonic() + limit
-    while not condition():
-        assert time.monotonic() < end, f"not within {limit} s: {what}"
-        time.sleep(0.02)
 
 
 @dataclass

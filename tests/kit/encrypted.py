@@ -11,9 +11,10 @@ from pathlib import Path
 
 import redis
 from tests.kit.certificates import Authority
-from tests.kit.clusters import Lab, client, eventually, lab, nodes_of
+from tests.kit.clusters import Lab, client, lab, nodes_of
 from tests.kit.servers import LocalAddresses, bundled_binary
 from tests.kit.transports import Dying
+from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
 
 from shardwright.adapters.clock import RealClock
@@ -119,7 +120,7 @@ class Encrypted:
             told = one.info("replication")
             assert told["role"] == "master" or told["master_link_status"] == "up"
             assert told["role"] == "master" or (told["master_port"] > OFFSET) == tls
-            eventually(partial(self._knows_ports, one), f"{port} sends clients to the right ports")
+            wait_for(partial(self._knows_ports, one), f"{port} sends clients to the right ports")
 
     def _knows_ports(self, one: redis.Redis) -> bool:
         wanted = {port + OFFSET * self.ports[1] for port in self.made.ports}

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.lab import LabHost
-from tests.kit.local_cluster import wait_for
+from tests.kit.waiting import wait_for
 
 MEMORY = Path("/sys/fs/cgroup/memory")
 

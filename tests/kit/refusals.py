@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 import pytest
-from tests.kit.clusters import (
-    Lab,
-    eventually,
-    nodes_of,
-)
+from tests.kit.clusters import Lab, nodes_of
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import PlanError, ShardwrightError
 
@@ -35,7 +32,7 @@ def keep_slots(made: Lab, index: int, count: int = 20) -> dict[str, str]:
     """Make one server a cluster of its own, with keys."""
     one = made[index]
     one.execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-    eventually(lambda: one.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves alone")
+    wait_for(lambda: one.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it serves alone")
     pairs = {f"own{n}": str(n) for n in range(count)}
     for key, value in pairs.items():
         one.set(key, value)

@@ -21,7 +21,8 @@ from redis.retry import Retry
 from redis.sentinel import Sentinel
 from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesLab
-from tests.kit.pods import Pods, wait_for
+from tests.kit.pods import Pods
+from tests.kit.waiting import wait_for
 
 from shardwright.platforms.kubernetes.bundled_image import _with_parents
 from shardwright.platforms.kubernetes.control.image_libraries import _needed, surroundings
@@ -118,7 +119,7 @@ class SentinelPods:
                 return (len(found), copies, {one["flags"] for one in told}) == (1, len(told) - 1, {"master"})
             return False
 
-        wait_for(whole, 150)
+        wait_for(whole, limit=150)
         return found[0]
 
 
@@ -137,7 +138,7 @@ def no_write_lost(connect: Callable[[], redis.Redis]) -> Iterator[None]:
     writer = threading.Thread(target=write)
     writer.start()
     try:
-        wait_for(lambda: seen, 180)
+        wait_for(lambda: seen, limit=180)
         yield
         before = len(seen)
         wait_for(lambda: len(seen) > before + 1)

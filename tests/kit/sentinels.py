@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 import socket
 import subprocess
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
@@ -17,6 +16,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import MasterNotFoundError, Sentinel
 from tests.kit.ports import block
+from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
@@ -240,11 +240,3 @@ def machine_in(directory: Path, binary: Path) -> Iterator[Machine]:
         finally:
             for port in [*made.running]:
                 made.kill(port)
-
-
-def wait_for(done: Callable[[], object], limit: float = 45) -> None:
-    """Wait until `done` is true. A failover may take long, because sometimes the first election of a Sentinel fails."""
-    end = time.monotonic() + limit
-    while not done():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.05)

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 from tests.kit.certificates import Authority
-from tests.kit.clusters import eventually
 from tests.kit.fake_cluster.shell import FakeShell
 from tests.kit.ports import block
+from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import Environment
 from shardwright.errors import ObservationError
@@ -57,7 +57,7 @@ def test_with_tls_both_sides_must_accept_each_other(tmp_path: Path) -> None:
                 subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             )
             running.callback(server.terminate)
-            eventually(partial(listens, port), f"openssl listens on {port}")
+            wait_for(partial(listens, port), f"openssl listens on {port}")
         places = {Seat(str(port), "h1"): Endpoint("127.0.0.1", 1, port) for port in ports[:3]}
         output = here(bus_probe.probe_script(places.values(), str(tmp_path)), 60)
     found = {target.name: reason for target, reason in bus_probe.closed_ports(output.lines, places) or ()}

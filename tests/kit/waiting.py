@@ -1,0 +1,19 @@
+"""Waits for something to happen on real servers, hosts or pods."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+PAUSE = 0.02
+"""Seconds between two checks."""
+
+
+def wait_for(condition: Callable[[], object], what: str = "the condition", limit: float = 60) -> None:
+    """Wait until `condition` returns something true. After `limit` seconds, the test fails and names `what`."""
+    __tracebackhide__ = True  # pytest then shows the caller's line
+    end = time.monotonic() + limit
+    while not condition():
+        if time.monotonic() > end:
+            raise AssertionError(f"not within {limit:g} s: {what}")
+        time.sleep(PAUSE)
