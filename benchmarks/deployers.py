@@ -27,8 +27,8 @@ PORT = 6379
 FILES = Path(__file__).resolve().parent / "deploying"
 INVENTORY = "from shardwright.inventory import load_inventory\n\nglobals().update(load_inventory(__file__))\n"
 SPEC = """\
-name: bench
-engine: {{product: redis, version: "7.0"}}
+name: {name}
+engine: {engine}
 shards: {shards}
 replicas: 1
 spread: zone
@@ -47,12 +47,17 @@ def environment(**more: str) -> dict[str, str]:
 class Shardwright:
     """Deploys by shardwright with pyinfra. This installs and starts the servers, forms the cluster and verifies it."""
 
+    name, engine, port = "bench", '{product: redis, version: "7.0"}', PORT
+
     def __init__(self, directory: Path, hosts: Sequence[LabHost]) -> None:
         self.hosts = hosts
         self._directory = directory
         directory.mkdir(parents=True, exist_ok=True)
-        head = SPEC.format(shards=len(hosts) // 2, key=hosts[0].ssh_key, known_hosts=hosts[0].known_hosts)
-        rows = "".join(f"  - {{name: {h.name}, address: {h.address}, zone: {h.zone}}}\n" for h in hosts)
+        ssh = {"key": hosts[0].ssh_key, "known_hosts": hosts[0].known_hosts}
+        head = SPEC.format(name=self.name, engine=self.engine, shards=len(hosts) // 2, **ssh)
+        rows = "".join(
+            f"  - {{name: {h.name}, address: {h.address}, zone: {h.zone}, ports: [{self.port}]}}\n" for h in hosts
+        )
         (directory / "cluster.yml").write_text(head + rows, encoding="utf-8")
         (directory / "inventory.py").write_text(INVENTORY, encoding="utf-8")
         data = {
@@ -96,9 +101,15 @@ class Shardwright:
             raise BenchmarkError(f"a run that should {'' if changed else 'not '}change anything:\n{ended.text[-3000:]}")
         wanted = {"cluster_state": "ok", "cluster_slots_ok": "16384", "cluster_known_nodes": str(len(self.hosts))}
         for host in self.hosts:
-            seen = info(host, "CLUSTER INFO")
+            seen = info(host, "CLUSTER INFO", self.port)
             if any(seen.get(name) != value for name, value in wanted.items()):
                 raise BenchmarkError(f"{host.name}: wanted {wanted}, found {seen}")
+
+
+class Bundled(Shardwright):
+    """Deploys a second cluster to the same hosts, with the bundled engine."""
+
+    name, engine, port = "bench-bundled", "bundled", PORT + 1
 
 
 class Roles(Shardwright):
@@ -225,9 +236,9 @@ def hang_up(directory: Path) -> None:
     shutil.rmtree(directory, ignore_errors=True)
 
 
-def info(host: LabHost, command: str) -> dict[str, str]:
+def info(host: LabHost, command: str, port: int = PORT) -> dict[str, str]:
     """Send a command to a server over a plain socket. Returns the ``name:value`` lines of the answer."""
-    with socket.create_connection((host.address, PORT), 10) as stream:
+    with socket.create_connection((host.address, port), 10) as stream:
         stream.sendall(f"AUTH {PASSWORD}\r\n{command}\r\nQUIT\r\n".encode())
         text = b"".join(iter(lambda: stream.recv(65536), b"")).decode()
     return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.common import BenchmarkError, Ran, Spread, load, save, table, write_section
-from benchmarks.deployers import Ansible, Roles, Shardwright
+from benchmarks.deployers import Ansible, Bundled, Roles, Shardwright
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.common import wait_for
 
@@ -26,6 +26,7 @@ APT = "apt alone, by pyinfra"
 PLAIN, TUNED = "Ansible, its defaults", "Ansible, pipelining and a fork a host"
 FIRST, SECOND, KEPT = "first run", "second run", "second run, connections kept"
 NO_OP = "no-op"
+PACKAGES, BUNDLED, SIDE_BY_SIDE = "packages", "the bundled engine", "no-op, two clusters"
 HOSTS = 6
 
 
@@ -59,6 +60,7 @@ def main() -> int:
         try:
             ansible = Ansible(Path(name) / "ansible")
             rows = list(_versus(lab, ansible, Path(name), options.rounds))
+            rows += _engines(lab, Path(name), options.repeats)
             rows += [row for size in options.sizes for row in _growing(lab, Path(name), size, options.repeats)]
         except BenchmarkError as error:
             print(f"ERROR {error}", file=sys.stderr)
@@ -134,6 +136,19 @@ def _theirs(ansible: Ansible, hosts: list[LabHost], name: str) -> Iterator[Row]:
         yield row
 
 
+def _engines(lab: Lab, directory: Path, repeats: int) -> Iterator[Row]:
+    """Two clusters on the same hosts take turns: one from packages, one with the bundled engine."""
+    hosts = _fresh(lab, HOSTS)
+    tools = {PACKAGES: Shardwright(directory / "packages", hosts), BUNDLED: Bundled(directory / "bundled", hosts)}
+    for tool in tools.values():
+        tool.check(tool.deploy(), changed=True)
+    for _ in range(repeats):
+        for name, tool in tools.items():
+            ended, row = _measured(name, SIDE_BY_SIDE, hosts, tool.deploy)
+            tool.check(ended, changed=False)
+            yield row
+
+
 def _growing(lab: Lab, directory: Path, size: int, repeats: int) -> Iterator[Row]:
     hosts = _fresh(lab, size)
     tool = Shardwright(directory / f"size-{size}", hosts)
@@ -179,8 +194,9 @@ def _counts(host: LabHost) -> tuple[int, int]:
 def report(rows: Sequence[Row], version: str) -> str:
     """The results as Markdown."""
     growing = [r for r in rows if r.case == NO_OP]
-    versus = [r for r in rows if r.case != NO_OP]
+    versus = [r for r in rows if r.case in (FIRST, SECOND, KEPT)]
     parts = [_versus_text(versus, version)] if versus else []
+    parts.append(_engines_text(rows))
     parts += [_growing_text(growing)] if growing else []
     loads = Spread.of(r.load for r in rows)
     return "\n\n".join([*parts, f"Load average (one minute) at the start of the runs: {loads.text()}."])
@@ -217,6 +233,14 @@ def _roles_text(rows: Sequence[Row]) -> str:
     return (
         f"Nothing to change, the roles against the tuned playbook: {ours['sessions']:.0f} sessions against "
         f"{theirs['sessions']:.0f}, {theirs['wall'] / ours['wall']:.1f} x faster."
+    )
+
+
+def _engines_text(rows: Sequence[Row]) -> str:
+    packages, bundled = (_of(rows, "wall", tool=tool) for tool in (PACKAGES, BUNDLED))
+    return (
+        f"Nothing to change, two clusters on the same hosts, {packages.runs} runs each: {packages.text(2)} s with "
+        f"{PACKAGES}, {bundled.text(2)} s with {BUNDLED}."
     )
 
 
