@@ -9,10 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.app import check_passwords, nodes_conf_copies
-from shardwright.app.run_options import CONSENTS
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
-from shardwright.model.run import Command
 from shardwright.platforms.hosts.actions import StartInstances
 from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
 from shardwright.platforms.hosts.changes import Change
@@ -22,15 +20,20 @@ from shardwright.platforms.hosts.data_directories import instances_with_data
 from shardwright.server.restore_access import is_restoring
 
 
-def inspect_host(session: Session, access: HostAccess, inspection: HostInspection) -> tuple[ShardwrightError, ...]:
+def inspect_host(
+    session: Session, access: HostAccess, inspection: HostInspection, *, needs_consent: bool
+) -> tuple[ShardwrightError, ...]:
     """Look at the host, and return the errors that forbid changes there. Without errors, `inspection` keeps the warnings.
+
+    With `needs_consent`, a hazard that the run does not allow is an error. A run that starts no server needs none.
 
     Raises:
         ObservationError: the host can't be looked at.
     """
     access.look(inspection)
-    allowed = CONSENTS if session.command is Command.VERIFY else session.options.allow  # verify changes nothing
-    if errors := access.refusals(inspection, allowed):
+    if errors := access.refusals(inspection):
+        return errors
+    if needs_consent and (errors := access.missing_consents(inspection, session.options.allow)):
         return errors
     access.judge(inspection)
     security = session.environment.spec.security
@@ -62,9 +65,8 @@ def apply_changes(
         ShardwrightError: a change failed, or is not allowed.
     """
     if any(isinstance(change.action, StartInstances) for change in found):
-        for error in access.missing_consents(
-            inspection, session.options.allow
-        ):  # a disk may have been mounted since the first look
+        # A disk may have been mounted since the first look.
+        for error in access.missing_consents(inspection, session.options.allow):
             raise error
         check_mounted(access, inspection, session.options.allow)
     nodes_conf_copies.check_restores(

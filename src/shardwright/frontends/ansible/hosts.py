@@ -20,7 +20,7 @@ from shardwright.app.configure_host import apply_changes as bringing
 from shardwright.app.configure_host import inspect_host
 from shardwright.app.environment import Environment
 from shardwright.app.hosts_over_ssh import hosts_platform
-from shardwright.app.run_options import CONSENTS, read_consents
+from shardwright.app.run_options import read_consents
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.frontends.ansible.host_results import seats_by_name
@@ -55,14 +55,14 @@ class _Task:
         self.access = HostAccess(loaded.spec, loaded.blueprints, Remote(run))
         self._options = Options(tuple(allow))
 
-    def look(self) -> None:
-        """Inspects the host.
+    def look(self, *, needs_consent: bool) -> None:
+        """Inspects the host. See `inspect_host`.
 
         Raises:
             ShardwrightError: the host can't be inspected, or must not be changed.
         """
         with self._session() as session:
-            errors = inspect_host(session, self.access, self.inspection)
+            errors = inspect_host(session, self.access, self.inspection, needs_consent=needs_consent)
         if errors:
             raise merged(errors, subject="checks")
 
@@ -134,9 +134,9 @@ def look(
     loaded = environment.load(Path(spec).resolve())
     if set(stages) == {"mounts"} and not loaded.spec.mounts:
         return {"changed": False, "host": host, "wanted": {}}
-    task = _Task(loaded, host, run, read_consents(allow) if stages else tuple(CONSENTS))
+    task = _Task(loaded, host, run, read_consents(allow))
     with lock or nullcontext():
-        task.look()
+        task.look(needs_consent=bool(stages))
     (blueprint, state), found = task.inspection.blueprint_and_state, task.inspection.wanted()
     return {
         "changed": False,
@@ -186,7 +186,7 @@ def bring(
     if looked and "wanted" in looked and not _needed(looked, stages, settled):
         return {"changed": False, "host": host, "done": []}
     task = _Task(environment.load(Path(spec).resolve()), host, run, read_consents(allow))
-    task.look()
+    task.look(needs_consent=True)
     chosen = frozenset(STAGES[name] for name in stages)
     done: list[str] = []
     shown: list[dict[str, str]] = []
@@ -226,8 +226,8 @@ def keep(
     if not stale and not (whole and (not looked or looked.get("unused"))):
         return {"changed": False, "host": host, "done": []}
     loaded = environment.load(Path(spec).resolve())
-    task = _Task(loaded, host, run, tuple(CONSENTS))  # it starts nothing
-    task.look()
+    task = _Task(loaded, host, run)
+    task.look(needs_consent=False)
     known = seats_by_name(loaded.servers)
     who = {known[name]: str(node) for name, node in ids.items() if name in known}
     seen = task.inspection.blueprint_and_state

@@ -61,7 +61,9 @@ def look(*, judge: bool = True) -> Commands:
     run, result = _of(state, host)
     try:
         if judge:
-            result.errors = inspect_host(run.session, run.access, result)
+            result.errors = inspect_host(
+                run.session, run.access, result, needs_consent=run.command is not Command.VERIFY
+            )
         else:
             run.access.look(result)
             result.errors = _removal_refusals(run, result)

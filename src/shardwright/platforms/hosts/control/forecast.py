@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.placement import PlaceForecast
-from shardwright.platforms.hosts import preflight
 from shardwright.platforms.hosts.changes import awaits_program
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.parallel import run_parallel
@@ -20,7 +19,7 @@ def forecast(access: HostAccess) -> tuple[PlaceForecast, ...]:
             access.look(inspection)
         except ShardwrightError as error:
             return PlaceForecast(host.name, unseen=error)
-        if refusals := preflight.refusals(access.spec, host, *inspection.blueprint_and_state):
+        if refusals := access.refusals(inspection):
             return PlaceForecast(host.name, refusals=refusals)
         access.judge(inspection)
         warnings = tuple(f"{text} [{code}]" for text, code in inspection.warnings.items())

@@ -128,11 +128,9 @@ class HostAccess:
         inspection.clock = (state.epoch - (before + after) / 2, (after - before) / 2)
         self._keep(inspection, state)
 
-    def refusals(self, inspection: HostInspection, allowed: Collection[str]) -> tuple[ShardwrightError, ...]:
-        """The errors that forbid any change on the host; empty if there are none. `allowed` has the allowed hazards."""
-        return preflight.refusals(self.spec, inspection.spec, *inspection.blueprint_and_state) or self.missing_consents(
-            inspection, allowed
-        )
+    def refusals(self, inspection: HostInspection) -> tuple[ShardwrightError, ...]:
+        """The errors that forbid any change on the host, whatever the user allows; empty if there are none."""
+        return preflight.refusals(self.spec, inspection.spec, *inspection.blueprint_and_state)
 
     def missing_consents(self, inspection: HostInspection, allowed: Collection[str]) -> tuple[ShardwrightError, ...]:
         """An error for each hazard to data and clients of the host that isn't allowed."""
