@@ -53,9 +53,7 @@ def carried_out(
         check=False,
         timeout=60,
     )
-    return change_script.read_result(
-        done.stdout.splitlines()[1:], found, done.returncode == 0, done.stderr.splitlines()
-    )
+    return change_script.read_result(done.stdout.splitlines(), found, done.returncode == 0, done.stderr.splitlines())
 
 
 def me() -> str:
@@ -176,7 +174,6 @@ def test_nothing_is_left_behind_by_a_deploy_that_dies_while_it_sends(sh: Path, t
     ) as dying:
         assert dying.stdin is not None
         assert dying.stdout is not None
-        dying.stdout.readline()
         dying.stdout.close()
         dying.stdin.write(b"half of a sec")
         dying.stdin.close()

@@ -85,7 +85,7 @@ def test_a_look_that_ended_early(environment: Environment, blueprint: Blueprint,
 
 
 def test_sudo_that_wants_a_password(environment: Environment, blueprint: Blueprint, bare: HostState) -> None:
-    state = replace(bare, uid=1000, sudo_refusal="sudo: a password is required")
+    state = replace(bare, uid=1000, uid_name="deploy", sudo_refusal="sudo: a password is required")
     text = only(refused(environment, blueprint, state), "sudo-refused")
     assert "sudo: a password is required" in text
     assert "deploy ALL=(root) NOPASSWD: ALL" in text

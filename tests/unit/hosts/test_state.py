@@ -12,7 +12,7 @@ from shardwright.spec.model import ServiceManager
 
 
 def test_a_bare_host(bare: HostState) -> None:
-    assert (bare.login, bare.uid) == ("deploy", 0)
+    assert (bare.uid_name, bare.uid) == ("root", 0)
     assert (bare.family, bare.os_name, bare.init) == ("debian", "Debian GNU/Linux 12 (bookworm)", "systemd")
     assert bare.manager is ServiceManager.SYSTEMD
     assert bare.packages == ()

@@ -31,11 +31,10 @@ COMPLETE = "#complete"
 
 AS_ROOT = """
 export LC_ALL=C
-say() { printf '%s\\t%s\\n' "$1" "$(printf %s "$2" | tr '\\n\\t' '  ')"; }
-say login "$(id -un)"
 root=
-if [ "$(id -u)" != 0 ] && [ "$1" = sudo ]; then
-  if refusal=$(sudo -n true 2>&1 </dev/null); then root='sudo -n -H'; else say sudo-refused "$refusal"; fi
+if [ "$1" = sudo ] && [ "$(id -u)" != 0 ]; then
+  if refusal=$(sudo -n true 2>&1 </dev/null); then root='sudo -n -H'
+  else printf 'sudo-refused\\t%s\\n' "$(printf %s "$refusal" | tr '\\n\\t' '  ')"; fi
 fi
 """
 READ = AS_ROOT + "exec $root sh -c 'eval \"$(cat)\"'"

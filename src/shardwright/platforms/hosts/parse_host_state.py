@@ -105,7 +105,7 @@ class _Reader:
         system, uid, outgoing = self.one("os"), self.one("uid"), self.one("outgoing")
         return HostState(
             uid=_number(uid[0], -1),
-            login=self.one("login")[0] or uid[1],
+            uid_name=uid[1],
             sudo_refusal=self.one("sudo-refused")[0],
             os_id=system[0],
             os_like=system[1],

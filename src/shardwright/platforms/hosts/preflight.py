@@ -127,7 +127,7 @@ def _half_restored(who: str, cluster: str, state: HostState) -> ShardwrightError
 def no_root(host: HostSpec, state: HostState) -> ShardwrightError:
     """The error if we can't become root on the host, with the sudoers rule that allows it."""
     who = subject(host)
-    user = state.login or host.ssh.user or "the user"
+    user = state.uid_name or host.ssh.user or "the user"
     if state.sudo_refusal:
         seen = f"{user} may not use sudo without a password or terminal ({state.sudo_refusal})"
     else:

@@ -144,7 +144,7 @@ class HostState:
 
     Attributes:
         uid: user ID that our scripts run with (0: root, directly or by sudo).
-        login: the user that we log in as.
+        uid_name: the name of that user; empty if it has none.
         sudo_refusal: what sudo printed when it refused us; empty if it worked or was not needed.
         os_id, os_like, os_name: from ``/etc/os-release``.
         init: ``systemd``, ``openrc`` or ``none``.
@@ -188,7 +188,7 @@ class HostState:
     """
 
     uid: int = -1
-    login: str = ""
+    uid_name: str = ""
     sudo_refusal: str = ""
     os_id: str = ""
     os_like: str = ""

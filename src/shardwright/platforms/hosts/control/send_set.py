@@ -85,7 +85,7 @@ def _output(stream: socket.socket, seconds: float) -> list[str]:
     except TimeoutError as error:
         raise TimeoutError(f"no answer for {seconds:,.0f} s; the copy may still be running there") from error
     lines = output.decode("utf-8", "replace").splitlines()
-    return [line for line in lines if line.strip() and line != BEGINS and not line.startswith("login\t")]
+    return [line for line in lines if line.strip() and line != BEGINS]
 
 
 @contextmanager

@@ -86,8 +86,7 @@ class HostsSupervisor:
         try:
             for look in self._looks():
                 for instance in restarts.instances_at(look.blueprint, [node]):
-                    output = self._shell.read(look.host, script(instance), seconds=LOOK_SECONDS)
-                    return " ".join(line for line in output.lines if not line.startswith("login\t"))
+                    return " ".join(self._shell.read(look.host, script(instance), seconds=LOOK_SECONDS).lines)
         except ShardwrightError:
             pass  # the caller reports its error without these lines
         return ""
