@@ -199,6 +199,12 @@ class Bench:
         for n in range(replicas):
             self.ok(primaries + n, f"CLUSTER REPLICATE {self.ids[n % primaries]}")
         self.until(lambda: self.whole(*members), "the cluster is whole")
+        # A replica reports its link as up first. Until its primary agrees, Valkey's SETSLOT does not wait for it.
+        self.until(lambda: sum(map(self._online, range(primaries))) == replicas, "the primaries count their replicas")
+
+    def _online(self, i: int) -> int:
+        """How many replicas of server `i` have finished their first copy, in its view."""
+        return self.text(i, "INFO replication").count("state=online")
 
     def whole(self, *members: int) -> bool:
         pictures = {
