@@ -110,7 +110,7 @@ def test_doing_what_the_hint_says_ends_the_problem(me: Newcomer, begun: bool, li
 @pytest.mark.parametrize(
     ("line", "verbs"),
     [
-        ("shardwright cli cache", ["status", "verify", "deploy"]),
+        ("shardwright cli cache", ["status", "deploy"]),
         ("shardwright apply cache", ["deploy"]),
         ("shardwright plan cache --out plan.json", ["deploy"]),
     ],

@@ -90,12 +90,21 @@ def _row(placed: PlacedServer) -> tuple[str, ...]:
 
 def servers_awaited(placement: Placement) -> str:
     """The text in place of a plan while no server runs."""
-    wanted = [placed for placed in placement.servers if placed.shard]
-    shards = len({placed.shard for placed in wanted})
-    return f"the deploy starts {count(len(wanted), 'server')} and forms the cluster: {count(shards, 'shard')}\n"
+    servers, shards = _size(placement)
+    return f"the deploy starts {servers} and forms the cluster: {shards}\n"
 
 
-def servers_missing(silent: int) -> str:
+def servers_missing(placement: Placement, silent: int) -> str:
     """The text in place of a plan while some servers do not run."""
     runs = "server does" if silent == 1 else "servers do"
-    return f"{silent} {runs} not run: the deploy starts them first, and plans the rest then\n"
+    servers, shards = _size(placement)
+    return (
+        f"cluster.yml asks for {shards} with {servers}\n"
+        f"{silent} {runs} not run: the deploy starts them first, and plans the rest then\n"
+    )
+
+
+def _size(placement: Placement) -> tuple[str, str]:
+    """The numbers of servers and of shards, in words. Spares don't count."""
+    members = [placed for placed in placement.servers if placed.shard]
+    return count(len(members), "server"), count(len({placed.shard for placed in members}), "shard")

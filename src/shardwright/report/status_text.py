@@ -1,4 +1,4 @@
-"""The output of `status`: the state of a deployment in a few lines. `verify` gives advice."""
+"""The output of `status`: the state of a deployment in a few lines. `verify` gives advice on every finding."""
 
 from __future__ import annotations
 
@@ -31,6 +31,13 @@ def status_text(report: Report, width: int | None = None) -> str:
     counts += f"; {count(len(report.spares), 'spare')}" if report.spares else ""
     lines.append(f"{report.cluster}: {'ok' if report.healthy else 'not ok'}; {counts}")
     return "".join(f"{printable(line)}\n" for line in lines)
+
+
+def status_advice(report: Report, environment: str) -> str:
+    """What to do about the first error, and the command that gives advice on all of them."""
+    hints = [finding.hint for finding in of_severity(report, Severity.ERROR) if finding.hint]
+    first = f"what to do: {printable(hints[0])}\n" if hints else ""
+    return f"{first}for all advice: shardwright verify {environment}\n"
 
 
 def _rows(shard: ShardRow, slotted: bool) -> list[tuple[str, ...]]:

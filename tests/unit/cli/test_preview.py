@@ -9,9 +9,10 @@ import pytest
 from shardwright.app.plan import Preview
 from shardwright.errors import ObservationError
 from shardwright.frontends.cli.plan_output import preview_json, preview_text
-from shardwright.model.placement import PlaceForecast, Placement
+from shardwright.model.placement import PlacedServer, PlaceForecast, Placement
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price
+from shardwright.model.seat import Seat
 
 ERROR = ObservationError("host-unreachable", "no route")
 NOTHING = SimpleNamespace(made=Plan((), (), "0" * 64), price=Price(()), basis={})
@@ -40,3 +41,11 @@ def test_a_cluster_of_which_some_servers_run_is_not_shown_as_a_new_one() -> None
     text = preview_text(Preview(Placement((), ()), started, silent=1))
     assert "1 server does not run" in text
     assert "forms the cluster" not in text
+
+
+def test_a_new_shard_is_named_before_its_servers_run() -> None:
+    shards = ["shard-1", "shard-1", "shard-2", "shard-2", ""]
+    placed = tuple(PlacedServer(Seat(f"h{n}:6379", f"h{n}"), shard, "primary") for n, shard in enumerate(shards))
+    assert "cluster.yml asks for 2 shards with 4 servers\n" in preview_text(
+        Preview(Placement(placed, ()), (), silent=2)
+    )

@@ -229,6 +229,19 @@ def test_one_defect_is_named_with_a_remedy_and_nothing_unchecked_is_claimed(code
     assert not claimed & NOT_CLAIMED.get(code, set())
 
 
+def test_nobody_is_told_to_wait_for_a_replica_that_is_silent_too() -> None:
+    def hint(observed: Observation) -> str:
+        (finding,) = [f for f in report(observed).findings if f.code == "shard-without-primary"]
+        return finding.hint
+
+    primary = silent(seen(), 1)
+    replica = silent(primary, 4)
+    assert hint(primary).startswith("wait 30 seconds")
+    assert hint(Observation(replica.views, {**primary.silences, **replica.silences})).startswith(
+        "bring its servers back"
+    )
+
+
 def test_slots_without_an_owner_are_counted_and_an_open_one_has_both_ends() -> None:
     found = report(DEFECTS["slots-uncovered"][0](seen()))
     (finding,) = [f for f in found.findings if f.code == "slots-uncovered"]

@@ -30,8 +30,10 @@ def preview_text(seen: Preview, *, full: bool = False) -> str:
         parts.append("the cluster needs no other steps\n")
     elif seen.servers is not None:
         parts.append(plan_text(seen.servers.made, seen.servers.price, full=full))
+    elif seen.error is None and seen.silent:
+        parts.append(servers_missing(seen.placement, seen.silent))
     elif seen.error is None:
-        parts.append(servers_missing(seen.silent) if seen.silent else servers_awaited(seen.placement))
+        parts.append(servers_awaited(seen.placement))
     return "\n".join(parts)
 
 

@@ -40,14 +40,14 @@ def status(environment: str, as_json: bool) -> None:
     """Show each server with its shard, role, lag, keys and memory. Exit code 1 if something is wrong."""
     from shardwright.app.status import status as look
     from shardwright.report.json_document import status_json
-    from shardwright.report.status_text import status_text
+    from shardwright.report.status_text import status_advice, status_text
 
     with _session(environment) as session:
         report = look(session)
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
     click.echo(json.dumps(status_json(report), indent=2) + "\n" if as_json else status_text(report, width), nl=False)
     if not (report.healthy or as_json):
-        click.echo(f"what to do: shardwright verify {environment}", err=True)
+        click.echo(status_advice(report, environment), err=True, nl=False)
     sys.exit(0 if report.healthy else 1)
 
 

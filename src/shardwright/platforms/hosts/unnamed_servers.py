@@ -19,7 +19,7 @@ def unnamed_warning(blueprint: Blueprint, state: HostState) -> str:
     return (
         f"servers of {blueprint.cluster} were put there on {_ports_in_words(ports)}, which cluster.yml no longer "
         f"names: deploys ignore them, and deploy/remove.py refuses to run; {_parting(blueprint, ports)}, "
-        "or add them to cluster.yml again"
+        f"or add them to cluster.yml again. {_data_stays(blueprint)}"
     )
 
 
@@ -35,7 +35,10 @@ def removal_refusals(host: HostSpec, blueprint: Blueprint, state: HostState) -> 
         f"{subject(host)}: {blueprint.cluster} has servers there on {_ports_in_words(ports)}, which cluster.yml no longer "
         "names: they would keep running without their unit"
     )
-    hint = f"add them to cluster.yml again (ports: [{named}]), then remove; or {_parting(blueprint, ports)}"
+    hint = (
+        f"add them to cluster.yml again (ports: [{named}]), then remove; or {_parting(blueprint, ports)}. "
+        f"{_data_stays(blueprint)}"
+    )
     return (PlanError("removal-incomplete", text, hint=hint),)
 
 
@@ -63,6 +66,12 @@ def _parting(blueprint: Blueprint, ports: list[int]) -> str:
     """How to remove such servers by hand."""
     where = parent(blueprint.instances[0].config)
     return f"stop them ({_stopping(blueprint, ports)}), and delete their files (<port>.*) in {where}"
+
+
+def _data_stays(blueprint: Blueprint) -> str:
+    """Says that even a removal with the data leaves the data of such servers."""
+    where = parent(blueprint.instances[0].data)
+    return f"No removal deletes the data of a port that cluster.yml does not name: it stays in {where}/<port>"
 
 
 def _stopping(blueprint: Blueprint, ports: list[int]) -> str:

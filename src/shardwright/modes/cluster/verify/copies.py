@@ -35,7 +35,9 @@ def copies(topology: Topology, state: ClusterState) -> Iterator[Finding]:
 def _shard(shard: Shard, state: ClusterState) -> Iterator[Finding]:
     primary = primary_of(shard, state)
     if primary is None:
-        hint = "wait 30 seconds: a replica normally takes over. If none does, start the silent servers, and deploy"
+        hint = f"bring its servers back: shardwright deploy {ENVIRONMENT}  starts them, or says why it can't"
+        if any(member in state.nodes for member in shard.members):
+            hint = "wait 30 seconds: a replica normally takes over. If none does, start the silent servers, and deploy"
         yield Finding(
             "shard-without-primary", Severity.ERROR, shard.name, f"no member of {shard.name} owns slots", hint
         )
