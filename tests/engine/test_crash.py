@@ -39,10 +39,11 @@ def test_a_killed_primary_comes_back_as_replica_of_its_replica(tmp_path: Path, b
         assert PASSWORD not in said
 
         made.settle()
-        gap = gap_of(made, 3, lambda: made.control("restart", 3))
+        gap = gap_of(made, 3, lambda: made.does("restart", 3))
         print(f"\nrestart of a primary: {gap:.2f} s without an accepted write")
+        wait_for(lambda: made.role(3), "the restarted server answers")
         assert (made.role(0), made.role(3)) == ("master", "slave")
-        gap = gap_of(made, 1, lambda: made.control("stop", 1))
+        gap = gap_of(made, 1, lambda: made.does("stop", 1))
         print(f"stop of a primary: {gap:.2f} s without an accepted write")
         assert made.role(4) == "master", "it took over before the stop, long before the node timeout"
         assert made.start(1) == "", "it had ended in order"

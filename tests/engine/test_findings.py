@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +11,7 @@ import pytest
 import redis
 from tests.kit.clusters import Lab, client, fill, found, lab, nodes_of
 from tests.kit.refusals import refused
+from tests.kit.servers import delete_while_running
 from tests.kit.simulations import planned
 from tests.kit.waiting import wait_for
 
@@ -163,7 +163,8 @@ def test_a_node_that_can_not_save_is_named_and_the_cluster_is_not_changed(made: 
     made[1].execute_command("BGSAVE")
     wait_for(lambda: made[1].info("persistence")["rdb_last_bgsave_status"] == "ok", "it saves again")
     assert made.deploy().healthy
-    shutil.rmtree(made.servers[1].directory)
+    made[1].config_set("cluster-config-save-behavior", "best-effort")  # or late gossip could end it
+    delete_while_running(made.servers[1].directory)
     (finding,) = found(made.verify(canary=False), "persistence-failing")
     assert f"h1:{made.ports[1]} can't write to its disk (its data directory was deleted)" in finding.message
     assert "shardwright backup create" in finding.hint

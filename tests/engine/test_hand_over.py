@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -10,7 +9,7 @@ import pytest
 from tests.kit.clusters import assert_kept, client, fill, lab, port_of
 from tests.kit.ports import block
 from tests.kit.sentinels import Machine
-from tests.kit.servers import bundled_binary
+from tests.kit.servers import bundled_binary, delete_while_running
 from tests.kit.waiting import wait_for
 
 from shardwright.app.session import Session
@@ -28,13 +27,16 @@ def test_a_replica_takes_over_unless_it_or_the_majority_is_affected_too(tmp_path
         pairs = fill(made)
         *_, other, shard = made.topology.shards
         (replica,) = set(shard.members) - {shard.primary}
-        shutil.rmtree(made.servers[made.ports.index(port_of(shard.primary))].directory)
+        primary = client(port_of(shard.primary))
+        primary.config_set("cluster-config-save-behavior", "best-effort")  # or late gossip could end it too early
+        delete_while_running(made.servers[made.ports.index(port_of(shard.primary))].directory)
         for also, why in ((replica, "no replica"), (other.primary, "only 1 of 3 primaries can vote")):
             with pytest.raises(PlanError, match=f"kills-primary.*{why}"):
                 hand_over(made.topology, made.context(), [shard.primary, also], dry=False)
         planned = hand_over(made.topology, made.context(), [shard.primary], dry=True)
         assert client(port_of(replica)).role()[0] == "slave"
 
+        primary.config_set("cluster-config-save-behavior", "sync")
         assert hand_over(made.topology, made.context(), [shard.primary], dry=False) == planned
         assert client(port_of(replica)).role()[0] == "master"
         wait_for(lambda: bool(made.primary_ports().get(port_of(replica))), "the others know the new primary")
@@ -49,7 +51,7 @@ def test_sentinels_hand_over_to_a_replica_that_stays(tmp_path: Path) -> None:
         machine.deploy()
         machine.at(ports[0]).set("greeting", "hello")
         for port in (ports[0], machine.sentinel_ports[0]):
-            shutil.rmtree(tmp_path / str(port))
+            delete_while_running(tmp_path / str(port))
         session = Session(machine.environment, HostsPlatform(), Command.REMOUNT)
         context, seats = ending.enter_context(session.context()), session.mode.servers.nodes
         with pytest.raises(PlanError, match="kills-primary"):

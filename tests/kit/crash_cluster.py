@@ -57,7 +57,11 @@ class Cluster:
 
     def start(self, *numbers: int) -> str:
         """Start these members. Returns the output of the guard script."""
-        done = self.control("start", *numbers)
+        return self.does("start", *numbers)
+
+    def does(self, verb: str, *numbers: int) -> str:
+        """Like `control`, but it must succeed. Returns the output of the guard script."""
+        done = self.control(verb, *numbers)
         assert done.returncode == 0, done
         return done.stderr
 
@@ -262,7 +266,7 @@ def alive(pid: int) -> bool:
 def cluster(root: Path, binary: Path, persistence: Persistence) -> Iterator[Cluster]:
     """Write the files, mark the data directories, start the servers and form the cluster.
 
-    Removes everything at the end.
+    Removes everything at the end. If the test fails, it first prints the end of each log.
     """
     with block() as ports:
         first = ports[0]
@@ -279,6 +283,10 @@ def cluster(root: Path, binary: Path, persistence: Persistence) -> Iterator[Clus
             found.start(*range(6))
             found.form()
             yield found
+        except Exception:
+            for log in (Path(made.instance(number).log) for number in range(6)):
+                print(f"--- {log.name}", *log.read_text().splitlines()[-40:] if log.exists() else (), sep="\n")
+            raise
         finally:
             for number in range(6):
                 with_pid = Path(made.instance(number).pidfile)

@@ -17,6 +17,8 @@ from functools import cache
 from pathlib import Path
 from types import MappingProxyType
 
+from tests.kit.waiting import wait_for
+
 from shardwright.engines.quoting import quote
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
@@ -147,6 +149,16 @@ class Server:
             self.process.terminate()
             self.process.wait(10)
             self.process = None
+
+
+def delete_while_running(directory: Path) -> None:
+    """Delete the directory of a running server, which may write a file there at the same moment."""
+
+    def deleted() -> bool:
+        shutil.rmtree(directory, ignore_errors=True)
+        return not directory.exists()
+
+    wait_for(deleted, f"{directory} is deleted")
 
 
 class Servers:
