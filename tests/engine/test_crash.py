@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -39,14 +40,14 @@ def test_a_killed_primary_comes_back_as_replica_of_its_replica(tmp_path: Path, b
         assert PASSWORD not in said
 
         made.settle()
-        gap = gap_of(made, 3, lambda: made.does("restart", 3))
+        gap = gap_of(made, 3, lambda: made.must("restart", 3))
         print(f"\nrestart of a primary: {gap:.2f} s without an accepted write")
         wait_for(lambda: made.role(3), "the restarted server answers")
         assert (made.role(0), made.role(3)) == ("master", "slave")
-        gap = gap_of(made, 1, lambda: made.does("stop", 1))
+        gap = gap_of(made, 1, lambda: made.must("stop", 1))
         print(f"stop of a primary: {gap:.2f} s without an accepted write")
         assert made.role(4) == "master", "it took over before the stop, long before the node timeout"
-        assert made.start(1) == "", "it had ended in order"
+        assert "newer data" not in made.start(1), "it had ended in order"
         assert made.lost() == 0
 
 
@@ -141,6 +142,25 @@ def test_a_primary_without_a_replica_starts_with_what_its_disk_has(tmp_path: Pat
         assert (made.lost(), made.role(0), made.role(1)) == (0, "master", "master")
 
 
+@releases("valkey-9.1", "valkey-8.1")
+def test_a_server_starts_although_it_saved_a_replica_with_another_shard_id(tmp_path: Path, binary: Path) -> None:
+    """Servers write such a nodes.conf while gossip is under way. Valkey 8.1.1 crashes when it reads one."""
+    with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
+        made.write(0, 500)
+        made.must("stop", 3)
+        nodes = made.data(3) / "nodes.conf"
+        *lines, epochs = nodes.read_text().splitlines()
+        lines.sort(key=lambda line: "myself" in line)  # it crashes only if the primary comes first
+        lines[-1] = re.sub(r"shard-id=\w+", f"shard-id={'f' * 40}", lines[-1])
+        nodes.write_text("\n".join([*lines, epochs, ""]))
+
+        assert "giving replicas the shard ID of their primary" in made.start(3)
+        made.settle()
+        assert text(made.client(3).execute_command("CLUSTER MYID")) == lines[-1].split()[0]
+        assert len({made.client(n).execute_command("CLUSTER MYSHARDID") for n in (0, 3)}) == 1
+        assert made.client(3).dbsize() == 500
+
+
 def test_the_flag_nofailover_is_no_failure(tmp_path: Path) -> None:
     """A first deploy turns elections off for a moment. Peers of a Redis 7.0 still show that for seconds after it."""
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
@@ -176,7 +196,7 @@ def test_after_a_loss_of_power_everything_comes_up_by_itself(tmp_path: Path) -> 
         primary = next(n for n in (0, 3) if made.role(n) == "master")
         made.write(primary, 100)
         made.kill(primary)
-        assert made.start(primary) == ""
+        assert "newer data" not in made.start(primary)
         assert made.lost() == 0
         assert made.role(primary) == "master"
 

@@ -57,9 +57,9 @@ class Cluster:
 
     def start(self, *numbers: int) -> str:
         """Start these members. Returns the output of the guard script."""
-        return self.does("start", *numbers)
+        return self.must("start", *numbers)
 
-    def does(self, verb: str, *numbers: int) -> str:
+    def must(self, verb: str, *numbers: int) -> str:
         """Like `control`, but it must succeed. Returns the output of the guard script."""
         done = self.control(verb, *numbers)
         assert done.returncode == 0, done
