@@ -163,7 +163,7 @@ def test_a_node_that_can_not_save_is_named_and_the_cluster_is_not_changed(made: 
     made[1].execute_command("BGSAVE")
     wait_for(lambda: made[1].info("persistence")["rdb_last_bgsave_status"] == "ok", "it saves again")
     assert made.deploy().healthy
-    made[1].config_set("cluster-config-save-behavior", "best-effort")  # or late gossip could end it
+    made[1].config_set("cluster-config-save-behavior", "best-effort")  # else it exits when it saves nodes.conf
     delete_while_running(made.servers[1].directory)
     (finding,) = found(made.verify(canary=False), "persistence-failing")
     assert f"h1:{made.ports[1]} can't write to its disk (its data directory was deleted)" in finding.message

@@ -28,7 +28,7 @@ def test_a_replica_takes_over_unless_it_or_the_majority_is_affected_too(tmp_path
         *_, other, shard = made.topology.shards
         (replica,) = set(shard.members) - {shard.primary}
         primary = client(port_of(shard.primary))
-        primary.config_set("cluster-config-save-behavior", "best-effort")  # or late gossip could end it too early
+        primary.config_set("cluster-config-save-behavior", "best-effort")  # else it exits when it saves nodes.conf
         delete_while_running(made.servers[made.ports.index(port_of(shard.primary))].directory)
         for also, why in ((replica, "no replica"), (other.primary, "only 1 of 3 primaries can vote")):
             with pytest.raises(PlanError, match=f"kills-primary.*{why}"):

@@ -25,7 +25,7 @@ def inspect_host(
 ) -> tuple[ShardwrightError, ...]:
     """Look at the host, and return the errors that forbid changes there. Without errors, `inspection` keeps the warnings.
 
-    With `needs_consent`, a hazard that the run does not allow is an error. A run that starts no server needs none.
+    With `needs_consent`, a hazard that the run does not allow is an error. A run that starts no server needs no consent.
 
     Raises:
         ObservationError: the host can't be looked at.

@@ -35,9 +35,9 @@ def status_text(report: Report, width: int | None = None) -> str:
 
 def status_advice(report: Report, environment: str) -> str:
     """What to do about the first error, and the command that gives advice on all of them."""
-    hints = [finding.hint for finding in of_severity(report, Severity.ERROR) if finding.hint]
-    first = f"what to do: {printable(hints[0])}\n" if hints else ""
-    return f"{first}for all advice: shardwright verify {environment}\n"
+    advised = [finding for finding in of_severity(report, Severity.ERROR) if finding.hint]
+    first = f"what to do: {printable(advised[0].hint)}  [{advised[0].code}]\n" if advised else ""
+    return f"{first}for details: shardwright verify {environment}\n"
 
 
 def _rows(shard: ShardRow, slotted: bool) -> list[tuple[str, ...]]:

@@ -59,7 +59,7 @@ def test_a_removal_that_would_leave_servers_without_their_unit(
     assert (error.code, error.exit_code) == ("removal-incomplete", 4)
     assert "on port 6400," in error.message
     assert "ports: [6379, 6400]" in error.hint
-    assert error.hint.endswith("it stays in /var/lib/shardwright/captured/<port>")
+    assert "their data stays in /var/lib/shardwright/captured/<port>," in error.hint
 
 
 def test_a_host_that_is_another_one(

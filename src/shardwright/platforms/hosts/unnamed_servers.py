@@ -71,7 +71,7 @@ def _parting(blueprint: Blueprint, ports: list[int]) -> str:
 def _data_stays(blueprint: Blueprint) -> str:
     """Says that even a removal with the data leaves the data of such servers."""
     where = parent(blueprint.instances[0].data)
-    return f"No removal deletes the data of a port that cluster.yml does not name: it stays in {where}/<port>"
+    return f"Unless you add them, their data stays in {where}/<port>, even if you remove the cluster with its data"
 
 
 def _stopping(blueprint: Blueprint, ports: list[int]) -> str:
