@@ -24,6 +24,12 @@ pytestmark = pytest.mark.engine
 
 each_engine = releases("valkey-9.1", "redis-7.0", "valkey-8.1")
 TAKEN = "has taken over: this server starts as its replica"
+ALIGNED = "giving replicas the shard ID of their primary"
+
+
+def without_shard_ids(said: str) -> str:
+    """The output of a start without the line about shard IDs, which depends on the timing of gossip."""
+    return re.sub(rf"(?m)^shardwright-guard: {ALIGNED} in .*\n", "", said)
 
 
 @each_engine
@@ -47,7 +53,7 @@ def test_a_killed_primary_comes_back_as_replica_of_its_replica(tmp_path: Path, b
         gap = gap_of(made, 1, lambda: made.must("stop", 1))
         print(f"stop of a primary: {gap:.2f} s without an accepted write")
         assert made.role(4) == "master", "it took over before the stop, long before the node timeout"
-        assert "newer data" not in made.start(1), "it had ended in order"
+        assert without_shard_ids(made.start(1)) == "", "it had ended in order"
         assert made.lost() == 0
 
 
@@ -154,7 +160,7 @@ def test_a_server_starts_although_it_saved_a_replica_with_another_shard_id(tmp_p
         lines[-1] = re.sub(r"shard-id=\w+", f"shard-id={'f' * 40}", lines[-1])
         nodes.write_text("\n".join([*lines, epochs, ""]))
 
-        assert "giving replicas the shard ID of their primary" in made.start(3)
+        assert ALIGNED in made.start(3)
         made.settle()
         assert text(made.client(3).execute_command("CLUSTER MYID")) == lines[-1].split()[0]
         assert len({made.client(n).execute_command("CLUSTER MYSHARDID") for n in (0, 3)}) == 1
@@ -196,7 +202,7 @@ def test_after_a_loss_of_power_everything_comes_up_by_itself(tmp_path: Path) -> 
         primary = next(n for n in (0, 3) if made.role(n) == "master")
         made.write(primary, 100)
         made.kill(primary)
-        assert "newer data" not in made.start(primary)
+        assert without_shard_ids(made.start(primary)) == ""
         assert made.lost() == 0
         assert made.role(primary) == "master"
 

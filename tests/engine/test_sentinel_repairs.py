@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.releases import releases
-from tests.kit.sentinels import NEXT, PASSWORD, Machine, machine_in
+from tests.kit.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine_in
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -109,7 +109,7 @@ def test_a_sentinel_with_a_wrong_password_is_corrected(machine: Machine) -> None
     form(machine)
     stray = machine.at(machine.sentinel_ports[1])
     stray.sentinel_set("cache", "auth-pass", "wrong")
-    wait_for(lambda: stray.sentinel_master("cache")["is_sdown"])
+    wait_for(lambda: stray.sentinel_master("cache")["is_sdown"], limit=FAILOVER_LIMIT)
     machine.deploy()
     assert stray.sentinel_master("cache")["flags"] == "master"
     assert_whole(machine)
@@ -136,7 +136,7 @@ def test_the_last_linked_replica_restarts_only_when_another_one_has_a_copy(machi
     machine.at(primary).mset(dict.fromkeys("abcdef", 1))
     machine.at(syncing).replicaof("NO", "ONE")
     machine.at(syncing).replicaof(machine.address, primary)
-    wait_for(lambda: machine.at(primary).info()["rdb_bgsave_in_progress"])
+    wait_for(lambda: machine.at(primary).info()["rdb_bgsave_in_progress"], limit=FAILOVER_LIMIT)
     machine.at(primary).config_set("rdb-key-save-delay", 0)  # the running fork keeps it
     with writing(machine.sentinel_ports, PASSWORD, name="cache") as told:
         assert f"restart here:{outdated}" in machine.deploy()["steps"]

@@ -9,7 +9,7 @@ import pytest
 import redis
 from tests.kit.environments import logs_in
 from tests.kit.releases import each_release, release_or_skip, releases
-from tests.kit.sentinels import NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in
+from tests.kit.sentinels import FAILOVER_LIMIT, NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in
 from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
 
@@ -42,7 +42,7 @@ def test_it_is_formed_fails_over_and_takes_the_old_primary_back(machine: Machine
     old = machine.ports[0]
     assert machine.primary() == old
     machine.kill(old)
-    wait_for(lambda: machine.primary() not in (0, old))
+    wait_for(lambda: machine.primary() not in (0, old), limit=FAILOVER_LIMIT)
     machine.start()
     machine.deploy()
     new = machine.primary()
@@ -105,7 +105,7 @@ def test_replicas_and_sentinels_are_added_and_removed(machine: Machine) -> None:
         machine.kill(port)
         machine.kill(port + 20_000)
     machine.ports, machine.more = three, OPTIONS
-    wait_for(lambda: "s_down" in str(machine.at(three[0] + 20_000).sentinel_slaves("cache")))
+    wait_for(lambda: "s_down" in str(machine.at(three[0] + 20_000).sentinel_slaves("cache")), limit=FAILOVER_LIMIT)
     done = machine.deploy()
     assert done["steps"].count("forget lost replicas and Sentinels") == 3
     for port in machine.sentinel_ports:
@@ -133,10 +133,13 @@ def test_a_new_password_is_used_by_all_before_the_old_one_is_refused(machine: Ma
     machine.kill(port)
     machine.start()
     for each in machine.sentinel_ports:
-        wait_for(lambda each=each: "OK 3 usable" in str(machine.at(each).execute_command("SENTINEL CKQUORUM cache")))
+        wait_for(
+            lambda each=each: "OK 3 usable" in str(machine.at(each).execute_command("SENTINEL CKQUORUM cache")),
+            limit=FAILOVER_LIMIT,
+        )
     old = machine.primary()
     machine.kill(old)
-    wait_for(lambda: machine.primary() not in (0, old))
+    wait_for(lambda: machine.primary() not in (0, old), limit=FAILOVER_LIMIT)
 
 
 USERS = """
@@ -191,7 +194,7 @@ def test_restarted_sentinels_fail_over_with_their_own_user(machine: Machine) -> 
         }
         assert [one for one in machine.at(port).acl_log() if one["username"] == "watch"] == []
     machine.kill(target)
-    wait_for(lambda: machine.primary() not in (0, target))
+    wait_for(lambda: machine.primary() not in (0, target), limit=FAILOVER_LIMIT)
 
 
 @releases("valkey-9.1")

@@ -10,7 +10,7 @@ import redis
 from tests.kit.clusters import client
 from tests.kit.hints import DEPLOY, HERE, VERIFY, advised
 from tests.kit.quick_project import QuickProject, project_in
-from tests.kit.sentinels import OPTIONS, PASSWORD
+from tests.kit.sentinels import FAILOVER_LIMIT, OPTIONS, PASSWORD
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(400)]
@@ -47,7 +47,7 @@ def test_the_only_primary_is_moved_instead_of_spread(me: QuickProject) -> None:
 def test_a_deploy_ends_the_doubt_of_a_sentinel(me: QuickProject) -> None:
     stray = sentinels(me)[1]
     stray.sentinel_set("cache", "auth-pass", "wrong")
-    wait_for(lambda: stray.sentinel_master("cache")["is_sdown"])
+    wait_for(lambda: stray.sentinel_master("cache")["is_sdown"], limit=FAILOVER_LIMIT)
     me.does(advised("primary-doubted", me.says(VERIFY), "shardwright"))
     assert not stray.sentinel_master("cache")["is_sdown"]
 
@@ -74,5 +74,8 @@ def test_sentinels_forget_a_server_that_is_gone_and_adopt_names_the_sentinel_wit
     for sentinel in sentinels(me):
         sentinel.execute_command(*reset.split())
     wanted = {"num-slaves": 1, "num-other-sentinels": 2}
-    wait_for(lambda: all(one.sentinel_master("cache").items() >= wanted.items() for one in sentinels(me)))
+    wait_for(
+        lambda: all(one.sentinel_master("cache").items() >= wanted.items() for one in sentinels(me)),
+        limit=FAILOVER_LIMIT,
+    )
     assert f"[adopt-layout] Sentinels run at 127.0.0.1:{gone + 20_000};" in me.says(line)

@@ -9,6 +9,7 @@ import pytest
 import redis
 from tests.kit.environments import Environment, Result, logs_in
 from tests.kit.lab import Lab, LabHost
+from tests.kit.sentinels import FAILOVER_LIMIT
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -53,9 +54,10 @@ def test_sentinels_of_debians_packages_are_adopted_without_a_restart(lab: Lab, t
             at(host).replicaof(first.address, 6379)
         [*pool.map(lambda host: install(host, "redis-sentinel", "sentinel.conf", watch), hosts)]
     at(first).set("kept", "yes")
-    wait_for(lambda: all(at(host).get("kept") for host in hosts))
+    wait_for(lambda: all(at(host).get("kept") for host in hosts), limit=FAILOVER_LIMIT)
     wait_for(
-        lambda: all(at(h, 26379).info()["master0"].items() >= {"slaves": 2, "sentinels": 3}.items() for h in hosts)
+        lambda: all(at(h, 26379).info()["master0"].items() >= {"slaves": 2, "sentinels": 3}.items() for h in hosts),
+        limit=FAILOVER_LIMIT,
     )
     before = [at(host, port).info()["run_id"] for host in hosts for port in (6379, 26379)]
 

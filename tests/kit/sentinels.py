@@ -32,6 +32,8 @@ from shardwright.rendering import render
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.load import loads
 
+FAILOVER_LIMIT = 45
+"""Seconds for a failover: sometimes the first election of a Sentinel fails."""
 PASSWORD = "correct horse 'battery' staple"
 NEXT = 'another "one" of four words'
 WORDS = {name: f"the password of {name}" for name in ("admin", "copy", "watch", "shop")}
@@ -102,7 +104,7 @@ class Machine:
             if self._port(seat) not in self.running:
                 self._start(seat, process)
         for port in self.running:
-            wait_for(partial(self._listens, port))
+            wait_for(partial(self._listens, port), limit=FAILOVER_LIMIT)
 
     def _listens(self, port: int) -> bool:
         with socket.socket() as probe:
