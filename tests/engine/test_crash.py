@@ -149,7 +149,8 @@ def test_a_primary_without_a_replica_starts_with_what_its_disk_has(tmp_path: Pat
 
 
 @releases("valkey-9.1", "valkey-8.1")
-def test_a_server_starts_although_it_saved_a_replica_with_another_shard_id(tmp_path: Path, binary: Path) -> None:
+@pytest.mark.parametrize("case", ["after a stop", "after an early crash", "replicas of each other"])
+def test_a_server_starts_although_it_saved_two_ids_for_a_shard(tmp_path: Path, binary: Path, case: str) -> None:
     """Servers write such a nodes.conf while gossip is under way. Valkey 8.1.1 crashes when it reads one."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
         made.write(0, 500)
@@ -158,11 +159,18 @@ def test_a_server_starts_although_it_saved_a_replica_with_another_shard_id(tmp_p
         *lines, epochs = nodes.read_text().splitlines()
         lines.sort(key=lambda line: "myself" in line)  # it crashes only if the primary comes first
         lines[-1] = re.sub(r"shard-id=\w+", f"shard-id={'f' * 40}", lines[-1])
+        own, _, _, primary, *_ = lines[-1].split()
+        if case == "replicas of each other":
+            lines = [re.sub(rf"^({primary} \S+) master - (.*connected).*", rf"\1 slave {own} \2", x) for x in lines]
+            assert any(f" slave {own} " in line for line in lines)
         nodes.write_text("\n".join([*lines, epochs, ""]))
+        if case == "after an early crash":  # the guard then tries whether the server can read the file
+            started = int(time.clock_gettime(time.CLOCK_BOOTTIME) * 100)
+            (made.data(3) / ".shardwright-running").write_text(f"1-{started}\n")
 
         assert ALIGNED in made.start(3)
         made.settle()
-        assert text(made.client(3).execute_command("CLUSTER MYID")) == lines[-1].split()[0]
+        assert text(made.client(3).execute_command("CLUSTER MYID")) == own
         assert len({made.client(n).execute_command("CLUSTER MYSHARDID") for n in (0, 3)}) == 1
         assert made.client(3).dbsize() == 500
 

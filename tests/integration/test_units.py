@@ -624,6 +624,23 @@ def test_a_server_is_found_without_its_pidfile(ready: Site, left: str | None) ->
     assert not alive(pid)
 
 
+def test_a_child_that_ends_while_it_is_examined_is_not_taken_for_the_server(tmp_path: Path) -> None:
+    """The script reads the title of a process with `tr`. This `tr` first kills the child that saves the data."""
+    made = site(tmp_path / "host", 22000)
+    made.write()
+    program = shutil.copy("/bin/sleep", tmp_path / "valkey-server")
+    with subprocess.Popen(["valkey-rdb-bgsave", "60"], executable=program, cwd=made.instance().data) as child:
+        (tmp_path / "tr").write_text(
+            f"#!/bin/sh\nkill -9 {child.pid}\nwhile [ -e /proc/{child.pid}/cwd ]; do sleep 0.01; done\n"
+            f'exec {shutil.which("tr")} "$@"\n'
+        )
+        (tmp_path / "tr").chmod(0o755)
+        done = made.control("status", "22000", PATH=f"{tmp_path}:{os.environ['PATH']}")
+        child.terminate()
+    assert child.returncode == -signal.SIGKILL, "the script examined the child"
+    assert (done.returncode, done.stdout) == (3, "local: 22000 does not run\n")
+
+
 def test_a_server_that_was_killed_is_started_again(ready: Site) -> None:
     started(ready)
     fill(ready)
