@@ -60,7 +60,8 @@ def main() -> int:
         try:
             ansible = Ansible(Path(name) / "ansible")
             rows = list(_versus(lab, ansible, Path(name), options.rounds))
-            rows += _engines(lab, Path(name), options.repeats)
+            if options.bundle:
+                rows += _engines(lab, Path(name), options.repeats)
             rows += [row for size in options.sizes for row in _growing(lab, Path(name), size, options.repeats)]
         except BenchmarkError as error:
             print(f"ERROR {error}", file=sys.stderr)
@@ -84,6 +85,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--sizes", type=_sizes, default=(6, 12, 24), help="numbers of hosts (default 6,12,24; '': none)"
     )
+    parser.add_argument("--no-bundle", dest="bundle", action="store_false", help="don't compare bundle and packages")
     parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
     return parser.parse_args()
 
@@ -110,10 +112,15 @@ def _versus(lab: Lab, ansible: Ansible, directory: Path, rounds: int) -> Iterato
 
 
 def _ours(name: str, tool: Shardwright) -> Iterator[Row]:
-    for case, changed in ((FIRST, True), (SECOND, False)):
-        ended, row = _measured(name, case, list(tool.hosts), tool.deploy)
-        tool.check(ended, changed=changed)
-        yield row
+    for case in (FIRST, SECOND):
+        yield _deployed(name, case, tool)
+
+
+def _deployed(name: str, case: str, tool: Shardwright) -> Row:
+    """Measure one deploy, and check that only a first run changes something."""
+    ended, row = _measured(name, case, list(tool.hosts), tool.deploy)
+    tool.check(ended, changed=case == FIRST)
+    return row
 
 
 def _packages(tool: Shardwright) -> Iterator[Row]:
@@ -144,9 +151,7 @@ def _engines(lab: Lab, directory: Path, repeats: int) -> Iterator[Row]:
         tool.check(tool.deploy(), changed=True)
     for _ in range(repeats):
         for name, tool in tools.items():
-            ended, row = _measured(name, SIDE_BY_SIDE, hosts, tool.deploy)
-            tool.check(ended, changed=False)
-            yield row
+            yield _deployed(name, SIDE_BY_SIDE, tool)
 
 
 def _growing(lab: Lab, directory: Path, size: int, repeats: int) -> Iterator[Row]:
@@ -154,9 +159,7 @@ def _growing(lab: Lab, directory: Path, size: int, repeats: int) -> Iterator[Row
     tool = Shardwright(directory / f"size-{size}", hosts)
     tool.check(tool.deploy(), changed=True)
     for _ in range(repeats):
-        ended, row = _measured(OURS, NO_OP, hosts, tool.deploy)
-        tool.check(ended, changed=False)
-        yield row
+        yield _deployed(OURS, NO_OP, tool)
         yield _measured("pyinfra exec -- true", NO_OP, hosts, tool.floor)[1]
 
 
@@ -196,7 +199,7 @@ def report(rows: Sequence[Row], version: str) -> str:
     growing = [r for r in rows if r.case == NO_OP]
     versus = [r for r in rows if r.case in (FIRST, SECOND, KEPT)]
     parts = [_versus_text(versus, version)] if versus else []
-    parts.append(_engines_text(rows))
+    parts += [_engines_text(rows)] if any(r.case == SIDE_BY_SIDE for r in rows) else []
     parts += [_growing_text(growing)] if growing else []
     loads = Spread.of(r.load for r in rows)
     return "\n\n".join([*parts, f"Load average (one minute) at the start of the runs: {loads.text()}."])
