@@ -235,11 +235,11 @@ def test_nobody_is_told_to_wait_for_a_replica_that_is_silent_too() -> None:
         return finding.hint
 
     primary = silent(seen(), 1)
-    replica = silent(primary, 4)
+    replica = silent(primary, 4, "unauthorised")
     assert hint(primary).startswith("wait 30 seconds")
-    assert hint(Observation(replica.views, {**primary.silences, **replica.silences})).startswith(
-        "bring its servers back"
-    )
+    both = hint(Observation(replica.views, {**primary.silences, **replica.silences}))
+    assert both.startswith("bring its servers back: shardwright deploy")
+    assert "give the password" in both, "a deploy does not help a server that refuses the password"
 
 
 def test_slots_without_an_owner_are_counted_and_an_open_one_has_both_ends() -> None:

@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from shardwright.errors import ApplyError, SpecError
 from shardwright.platforms.hosts.bundle.apt import Mirrors, _suites, own_mirrors
 from shardwright.platforms.hosts.bundle.archive import describe, verify_bundle, write_bundle
+from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 from shardwright.platforms.hosts.bundle.elf import read_elf
 from shardwright.platforms.hosts.bundle.install import install_script
 from shardwright.platforms.hosts.bundle.manifest import Manifest
@@ -332,6 +333,13 @@ def test_the_mirror_is_the_one_that_this_machine_uses(tmp_path: Path, name: str,
     (tmp_path / "sources.list.d").mkdir()
     (tmp_path / name).write_text(text)
     assert own_mirrors(tmp_path) == mirrors
+
+
+def test_a_build_without_its_library_says_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "debian", None)
+    with pytest.raises(ApplyError, match="python-debian is not installed") as caught:
+        build_bundle(tmp_path, BuildRequest())
+    assert "shardwright[bundle]" in caught.value.hint
 
 
 def test_a_machine_without_a_debian_mirror_must_name_one(tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
+from shardwright.modes.cluster.silence_remedies import remedies, remedy
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
 
@@ -35,7 +36,7 @@ def copies(topology: Topology, state: ClusterState) -> Iterator[Finding]:
 def _shard(shard: Shard, state: ClusterState) -> Iterator[Finding]:
     primary = primary_of(shard, state)
     if primary is None:
-        hint = f"bring its servers back: shardwright deploy {ENVIRONMENT}  starts them, or says why it can't"
+        hint = f"bring its servers back: {remedies(map(state.silences.get, shard.members))}"
         if any(member in state.nodes for member in shard.members):
             hint = "wait 30 seconds: a replica normally takes over. If none does, start the silent servers, and deploy"
         yield Finding(
@@ -47,7 +48,8 @@ def _shard(shard: Shard, state: ClusterState) -> Iterator[Finding]:
         if node is primary:
             continue
         if node is None:
-            problem: _Problem | None = "replica-missing", f"of {shard.name} is silent", "bring it back"
+            hint = remedy(state.silences.get(member))
+            problem: _Problem | None = "replica-missing", f"of {shard.name} is silent", hint
         else:
             problem = _problem(node, primary)
         if problem is not None:

@@ -9,6 +9,7 @@ The libraries stay identical to Debian's.
 
 from __future__ import annotations
 
+import importlib.util
 import os
 import platform
 import re
@@ -31,6 +32,7 @@ from shardwright.platforms.hosts.bundle.manifest import SHELL, Interpreter, Mani
 
 DEFAULT_SUITES = ("stable", "stable-backports")
 """The suites to try, in this order. The first one that has a fitting version is used."""
+_INSTALL_TOOLS = 'pip install "shardwright[bundle]"'
 _ROOM = 240
 _MAX_ROUNDS = 12
 _LIBRARIES = ("lib", "zlib", "gcc-")
@@ -133,6 +135,8 @@ class _Build:
         self.directory = directory
         self.engine: Engine = ENGINES[request.product]
         self.patchelf = _patchelf()
+        if importlib.util.find_spec("debian") is None:
+            raise ApplyError("bundle-no-tool", "python-debian is not installed here", hint=_INSTALL_TOOLS)
         self.debs: list[_Deb] = []
 
     def run(self, packages: Packages | None) -> tuple[Manifest, dict[str, bytes]]:
@@ -378,8 +382,7 @@ def _patchelf() -> str:
     own = Path(sysconfig.get_path("scripts")) / "patchelf"
     found = str(own) if own.is_file() else shutil.which("patchelf")
     if found is None:
-        hint = 'pip install "shardwright[bundle]"'
-        raise ApplyError("bundle-no-patchelf", "patchelf is not installed here", hint=hint)
+        raise ApplyError("bundle-no-patchelf", "patchelf is not installed here", hint=_INSTALL_TOOLS)
     return found
 
 
