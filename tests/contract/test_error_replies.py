@@ -10,7 +10,7 @@ from tests.kit.bench import Bench, RealBench
 
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.modes.cluster.control.observe import observe
-from shardwright.modes.cluster.silence_remedies import remedy
+from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.server.error_replies import RefusalReason, reason_of
 
 # Slots of the keys: b 3300, foo 12182.

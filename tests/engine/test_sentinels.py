@@ -15,7 +15,7 @@ from tests.kit.writer import Told, writing
 
 from shardwright.app.adopt import PasswordSource, adopt_environment, adoption_text
 from shardwright.app.plan_file import read_plan, write_plan
-from shardwright.errors import PlanError
+from shardwright.errors import PlanError, ServersSilent
 
 pytestmark = pytest.mark.engine
 
@@ -48,6 +48,30 @@ def test_it_is_formed_fails_over_and_takes_the_old_primary_back(machine: Machine
     new = machine.primary()
     assert new not in (0, old)
     assert machine.at(old).role()[:3] == ["slave", "127.0.0.1", new]
+
+
+@releases("valkey-9.1")
+def test_a_busy_server_is_not_taken_for_one_that_is_down(machine: Machine) -> None:
+    machine.start()
+    machine.deploy()
+    replica = machine.at(machine.ports[1])
+    replica.config_set("busy-reply-threshold", 1)
+    stuck = replica.connection_pool.get_connection()
+    try:
+        stuck.send_command("EVAL", "while true do end", 0)
+        wait_for(lambda: "BUSY" in reply_to_info(replica), "the script runs")
+        with pytest.raises(ServersSilent, match="SCRIPT KILL"):
+            machine.deploy()
+    finally:
+        replica.script_kill()
+    assert machine.deploy()["write-confirmed"] == "ok"
+
+
+def reply_to_info(server: redis.Redis) -> str:
+    try:
+        return str(server.info("server"))
+    except redis.ResponseError as error:
+        return str(error)
 
 
 @each_release

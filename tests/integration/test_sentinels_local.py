@@ -12,6 +12,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -259,6 +260,30 @@ def test_changed_options_and_settings_reach_sentinels_and_servers(deployed: Depl
         found = deployed.at(port).config_get("maxmemory", "tcp-backlog")
         assert found == {"maxmemory": str(300 << 20), "tcp-backlog": "600"}
     assert deployed.run().changed_nothing
+
+
+def test_settings_that_would_disconnect_clients_change_neither_files_nor_servers(deployed: Deployment) -> None:
+    files = {file: file.read_text() for file in (deployed.base / "config").rglob("*.conf")}
+    assert len(files) >= 3
+    before, port = (deployed.directory / "cluster.yml").read_text(), deployed.primary()
+    with deployed.at(port) as idle, deployed.at(port) as primary, closing(primary.pubsub()) as subscriber:
+        idle.ping()
+        subscriber.subscribe("news")
+        wait_for(lambda: primary.pubsub_numsub("news") == [("news", 1)], "it has subscribed")
+        while not any(int(row["omem"]) > 2 << 20 for row in primary.client_list("pubsub")):  # it reads nothing
+            assert primary.publish("news", "x" * 500_000) == 1
+        wait_for(lambda: any(int(row["idle"]) > 1 for row in primary.client_list("normal")), "a client is idle")
+        deployed.write(
+            deployed.spec("settings: {timeout: 1, client-output-buffer-limit: pubsub 1mb 0 0}", down_after=3)
+        )
+        refused = deployed.run()
+        deployed.write(before)
+        assert refused.code == 4, refused
+        for words in ("idle clients are disconnected", "1 clients of the class pubsub", "nothing was changed"):
+            assert words in " ".join(str(refused).split())
+        assert primary.config_get("timeout") == {"timeout": "0"}
+        assert len(primary.client_list("pubsub")) >= 1
+    assert {file: file.read_text() for file in files} == files
 
 
 def test_the_password_is_changed_there_and_back(deployed: Deployment) -> None:

@@ -131,3 +131,17 @@ def owner_of(message: str) -> tuple[str, int]:
         raise ValueError(f"no redirection: {message}")
     host, _, port = words[2].rpartition(":")
     return host, int(port)
+
+
+_SILENCES = {
+    RefusalReason.UNAUTHORISED: "unauthorised",
+    RefusalReason.LOADING: "loading",
+    RefusalReason.BUSY: "busy",
+    RefusalReason.CLIENTS_FULL: "clients-full",
+    RefusalReason.CLUSTER_DISABLED: "not-a-cluster-node",
+}
+
+
+def silence_reason(message: str) -> str:
+    """Return the `Silence.reason` of a server that answers a look with this error."""
+    return _SILENCES.get(reason_of(message), "unreadable")

@@ -6,14 +6,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 INFO_SECTIONS = ("replication", "persistence", "keyspace", "memory", "clients", "stats")
 """The sections with these fields. A missing field counts as 0."""
 _KEYS = re.compile(r"keys=(\d{1,18})(?!\d)(?:,expires=(\d{1,18}))?", re.ASCII)
 _IDLE = re.compile(r" idle=(\d{1,12}) flags=(\S+) ", re.ASCII)
 _PLACE = re.compile(r" laddr=\S*:(\d{1,5}) .*? flags=(\S+) ", re.ASCII)
+_OUTPUT = re.compile(r" flags=(\S+) .*? omem=(\d{1,18}) ", re.ASCII)
+_CLASSES = {"S": "replica", "P": "pubsub"}
+"""Classes of `client-output-buffer-limit`, by the flag of their connections."""
 _KEPT_WHILE_IDLE = frozenset("SMbPO")
 """Flags of connections that `timeout` does not close: replicas, primaries, blocked clients, subscribers, monitors."""
 
@@ -35,6 +38,8 @@ class ServerLoad:
         backlog: bytes of recent changes that the server keeps for replicas that reconnect.
         snapshot_failed: whether the last snapshot failed.
         idle: seconds since the last command of each client that `timeout` can disconnect; empty if not asked for.
+        outputs: class and bytes of the output buffers of replicas and subscribers; empty if not asked for.
+        evicted: keys that were evicted since the start.
     """
 
     databases: Mapping[int, int] = field(default_factory=dict)
@@ -50,6 +55,8 @@ class ServerLoad:
     backlog: int = 0
     snapshot_failed: bool = False
     idle: tuple[int, ...] = ()
+    outputs: tuple[tuple[str, int], ...] = ()
+    evicted: int = 0
 
     @property
     def keys(self) -> int:
@@ -75,13 +82,15 @@ class ServerLoad:
             received=_number(info, "instantaneous_input_repl_kbps") * 1024,
             backlog=_number(info, "repl_backlog_size"),
             snapshot_failed=info.get("rdb_last_bgsave_status") == "err",
+            evicted=_number(info, "evicted_keys"),
         )
 
-
-def idle_seconds(client_list: Iterable[str]) -> tuple[int, ...]:
-    """Return how many seconds each client is idle that `timeout` can disconnect, from lines of `CLIENT LIST`."""
-    found = (_IDLE.search(line) for line in client_list)
-    return tuple(int(m[1]) for m in found if m and not _KEPT_WHILE_IDLE & set(m[2]))
+    def with_clients(self, client_list: Sequence[str]) -> ServerLoad:
+        """Add `idle` and `outputs`, from lines of `CLIENT LIST`."""
+        idle = (int(m[1]) for m in map(_IDLE.search, client_list) if m and not _KEPT_WHILE_IDLE & set(m[2]))
+        found = (m for m in map(_OUTPUT.search, client_list) if m and int(m[2]))
+        outputs = ((kind, int(m[2])) for m in found for flag, kind in _CLASSES.items() if flag in m[1])
+        return replace(self, idle=tuple(idle), outputs=tuple(outputs))
 
 
 def clients_at(client_list: Iterable[str], port: int) -> int:

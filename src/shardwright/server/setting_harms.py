@@ -22,6 +22,8 @@ from shardwright.server.load import ServerLoad
 Settings = Mapping[str, str]
 NEVER = 10.0**9
 """Stands for: a crash loses everything."""
+_FULL = 0.95
+"""A server that has evicted keys counts as full above this share of `maxmemory`."""
 _FSYNC = {"always": 0.0, "everysec": 2.0, "no": 30.0}
 """Seconds of writes that a crash of the host can lose. With everysec, a slow fsync can delay writes for another second.
 With no, Linux writes them after up to 30 s."""
@@ -40,6 +42,7 @@ class Harm:
         size: number of affected bytes.
         of_keys: `count` and `size` are about keys. A replica has copies of its primary's keys, which must not count
             twice.
+        limit: the limit that does the harm, if one judge checks several.
         change: the changed settings that do the harm, as text; set by `new_harms`.
     """
 
@@ -50,6 +53,7 @@ class Harm:
     count: int = 0
     size: int = 0
     of_keys: bool = False
+    limit: str = ""
     change: str = ""
 
 
@@ -69,9 +73,9 @@ def new_harms(load: ServerLoad, known: Table, found: Settings, changed: Settings
         if effect := effect_of(known.canonical(name)):
             by_effect[effect].append(f"{name} {value or chr(34) * 2}")
     for effect, words in by_effect.items():
-        suffered = {harm.code: harm.amount for harm in JUDGES[effect](load, now)}
+        suffered = {(harm.code, harm.limit): harm.amount for harm in JUDGES[effect](load, now)}
         for harm in JUDGES[effect](load, then):
-            if harm.amount > suffered.get(harm.code, 0.0):
+            if harm.amount > suffered.get((harm.code, harm.limit), 0.0):
                 yield replace(harm, change=" and ".join(words))
 
 
@@ -79,10 +83,15 @@ def _memory(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
     limit = bytes_of(settings.get("maxmemory", "0")) or 0
     over, policy = load.memory - limit, settings.get("maxmemory-policy", "noeviction")
     spared = load.replicas is None and settings.get("replica-ignore-maxmemory", "yes") != "no"
-    if not limit or over <= 0 or spared:
+    if not limit or spared:
         return
     each = max(1.0, load.dataset / load.keys) if load.keys else 1.0
-    evictable = 0 if policy == "noeviction" else load.expiring if policy.startswith("volatile") else load.keys
+    keeps_all = policy == "noeviction" or settings.get("import-mode") == "yes"
+    evictable = 0 if keeps_all else load.expiring if policy.startswith("volatile") else load.keys
+    if over <= 0:
+        if load.evicted and not evictable and load.memory >= _FULL * limit:
+            yield Harm("refuses-writes", 1, "writes are refused (OOM)", "is full, and has evicted keys before")
+        return
     keys, why = min(evictable, round(over / each) or 1), f"uses {size(load.memory)}"
     if keys:
         gone = round(keys * each)
@@ -126,18 +135,32 @@ def _idle(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
 
 
 def _buffers(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
-    outputs = settings.get("client-output-buffer-limit", "").lower().split()
-    normal = outputs[outputs.index("normal") + 1] if "normal" in outputs[:-1] else "0"
-    for name, limit, used in (
+    outputs = _output_limits(settings)
+    for kind, limit in outputs.items():
+        if above := [used for its, used in load.outputs if its == kind and used > limit]:
+            does = f"{{count:,}} clients of the class {kind} are disconnected"
+            why = f"has output buffers of up to {size(max(above))}"
+            yield Harm("disconnects-clients", sum(above) - limit, does, why, len(above), limit=kind)
+    clients = settings.get("maxmemory-clients", "0")
+    if clients.endswith("%"):
+        clients = str((bytes_of(settings.get("maxmemory", "0")) or 0) * int(clients[:-1]) // 100)
+    for name, text, used in (
         ("client-query-buffer-limit", settings.get("client-query-buffer-limit", "0"), load.largest_request),
         ("proto-max-bulk-len", settings.get("proto-max-bulk-len", "0"), load.largest_request),
-        ("client-output-buffer-limit", normal, load.largest_reply),
-        ("maxmemory-clients", settings.get("maxmemory-clients", "0"), load.client_memory),
+        ("client-output-buffer-limit", str(outputs.get("normal", 0)), load.largest_reply),
+        ("maxmemory-clients", clients, load.client_memory),
     ):
-        over = used - (bytes_of(limit) or used)
+        over = used - (bytes_of(text) or used)
         if over > 0:
             why = f"has had buffers of {size(used)}"
-            yield Harm("disconnects-clients", over, f"clients above {name} are disconnected", why)
+            yield Harm("disconnects-clients", over, f"clients above {name} are disconnected", why, limit=name)
+
+
+def _output_limits(settings: Settings) -> dict[str, int]:
+    """Return the lower of the hard and the soft limit, in bytes, for each class of clients that has one."""
+    words = settings.get("client-output-buffer-limit", "").lower().replace("slave", "replica").split()
+    found = {words[n]: [*filter(None, map(bytes_of, words[n + 1 : n + 3]))] for n in range(0, len(words), 4)}
+    return {kind: min(limits) for kind, limits in found.items() if limits}
 
 
 def _durability(load: ServerLoad, settings: Settings) -> Iterator[Harm]:

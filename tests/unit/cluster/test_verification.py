@@ -365,7 +365,7 @@ def test_a_zone_with_most_primaries_is_fatal_where_the_layout_could_do_better(sp
     [
         ("refused", "shardwright deploy inventories/NAME  starts it"),
         ("unauthorised", "give the password"),
-        ("unreadable", "bring it back"),
+        ("unreadable", "see its log"),
     ],
 )
 def test_a_silence_says_what_ends_it_and_its_slots_are_not_given_away(reason: str, words: str) -> None:

@@ -10,8 +10,10 @@ from tests.unit.sentinel.deployments import AT, OTHERS, SENTINELS, A, B, C, but,
 from shardwright.errors import PlanError
 from shardwright.model.plan import Configure, Failover, Phase, Plan, Restart
 from shardwright.modes.sentinel.plan import plan
+from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import Known, State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.server.load import ServerLoad
 
 OLD = ("its binary was replaced",)
 LOST = ("10.0.0.9", 6379)
@@ -112,3 +114,12 @@ def test_a_way_back_to_an_older_engine_is_refused() -> None:
 def test_a_server_whose_disk_was_full_rewrites_its_file_before_it_restarts() -> None:
     state = but(formed(), servers={B: server(B, A, write_errors=True, aof_enabled=True)}, outdated={B: OLD})
     assert words(plan(wanted(), state)) == [f"restart {B} after a rewrite of its append-only file: {OLD[0]}"]
+
+
+def test_the_price_offers_a_backlog_that_would_save_a_full_copy() -> None:
+    load = ServerLoad(databases={0: 5}, dataset=1 << 30, received=20 << 20, backlog=1 << 20)
+    views = {seat: replace(view, load=load) for seat, view in formed().servers.items()}
+    state = but(formed(), servers=views, outdated={B: OLD})
+    (advice,) = price(plan(wanted(), state), wanted(), state).advice
+    assert advice.startswith("1 restarted replica will take a full copy: up to 20.0 MiB are written in a second")
+    assert "first set repl-backlog-size to" in advice

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from shardwright.engines import Version, table
-from shardwright.server.load import ServerLoad, idle_seconds
+from shardwright.server.load import ServerLoad
 from shardwright.server.setting_harms import new_harms
 
 MB = 2**20
@@ -22,6 +22,7 @@ LOAD = ServerLoad(
     largest_reply=MB,
     replicas=1,
     idle=(5, 700, 900),
+    outputs=(("pubsub", 3 * MB), ("pubsub", 4 * MB), ("pubsub", 100), ("replica", 20 * MB)),
 )
 NOW = {
     "maxmemory": "0",
@@ -53,6 +54,10 @@ def harms(changed: dict[str, str], load: ServerLoad = LOAD, **now: str) -> dict[
         ({"proto-max-bulk-len": "1mb"}, {"disconnects-clients": 0}),
         ({"maxmemory-clients": "1mb"}, {"disconnects-clients": 0}),
         ({"client-output-buffer-limit": "normal 512kb 0 0"}, {"disconnects-clients": 0}),
+        ({"client-output-buffer-limit": "normal 0 512kb 10"}, {"disconnects-clients": 0}),
+        ({"client-output-buffer-limit": "pubsub 2mb 0 0"}, {"disconnects-clients": 2}),
+        ({"client-output-buffer-limit": "normal 0 0 0 slave 256mb 16mb 60"}, {"disconnects-clients": 1}),
+        ({"maxmemory": "100mb", "maxmemory-clients": "1%"}, {"disconnects-clients": 0}),
         ({"appendfsync": "no"}, {"shortens-durability": 0}),
         ({"appendonly": "no"}, {"shortens-durability": 0}),
     ],
@@ -74,6 +79,28 @@ def test_what_a_server_suffers_already_is_no_new_harm() -> None:
     assert harms({"save": ""}, appendonly="no") == {"shortens-durability": 0}
 
 
+@pytest.mark.parametrize("changed", [{"maxmemory-policy": "noeviction"}, {"import-mode": "yes"}])
+def test_a_full_cache_that_may_no_longer_evict_refuses_writes(changed: dict[str, str]) -> None:
+    evicting = replace(LOAD, evicted=7)
+    assert harms(changed, evicting, maxmemory=str(51 * MB), maxmemory_policy="allkeys-lru") == {"refuses-writes": 0}
+    assert not harms(changed, evicting, maxmemory=str(100 * MB), maxmemory_policy="allkeys-lru")
+    assert not harms(changed, LOAD, maxmemory=str(51 * MB), maxmemory_policy="allkeys-lru")
+
+
+def test_a_server_whose_last_snapshot_failed_would_refuse_writes() -> None:
+    changed, failed = {"stop-writes-on-bgsave-error": "yes"}, replace(LOAD, snapshot_failed=True)
+    assert harms(changed, failed) == {"refuses-writes": 0}
+    assert not harms(changed)
+    assert not harms(changed, failed, save="")
+
+
+def test_each_class_of_clients_is_compared_with_its_own_old_limit() -> None:
+    name, now = "client-output-buffer-limit", "normal 0 0 0 slave 16mb 0 0 pubsub 3mb 0 0"
+    assert not harms({name: "replica 18mb 0 0"}, client_output_buffer_limit=now)
+    swapped = "pubsub 8mb 0 0 replica 1mb 0 0"
+    assert harms({name: "pubsub 2mb 0 0"}, client_output_buffer_limit=swapped) == {"disconnects-clients": 2}
+
+
 def test_a_lag_of_zero_switches_the_need_for_replicas_off() -> None:
     assert not harms({"min-replicas-to-write": "2"}, min_replicas_max_lag="0")
     assert harms({"min-replicas-max-lag": "10"}, min_replicas_max_lag="0", min_replicas_to_write="2") == {
@@ -89,4 +116,4 @@ def test_an_empty_server_and_a_replica_lose_nothing() -> None:
 
 def test_timeout_spares_replicas_subscribers_and_blocked_clients() -> None:
     lines = [f"id=1 addr=10.0.0.1:1 age=9 idle={n} flags={flags} db=0" for n, flags in enumerate("NSPbMN")]
-    assert idle_seconds(lines) == (0, 5)
+    assert ServerLoad().with_clients(lines).idle == (0, 5)

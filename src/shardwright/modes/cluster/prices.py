@@ -7,7 +7,7 @@ run in parallel, so the busiest server sets their time.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from shardwright.model.plan import (
@@ -25,7 +25,6 @@ from shardwright.model.plan import (
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
-from shardwright.model.wording import count, size
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.rates import (
     ATOMIC,
@@ -39,6 +38,7 @@ from shardwright.modes.cluster.rates import (
 from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
+from shardwright.modes.replication.resync import backlog_advice
 
 _AWAY = ("Reset", "Restart")
 
@@ -71,20 +71,8 @@ def price(
     """
     copies = _Copies.of(state)
     phases = tuple(_phase(phase, state, weights, copies) for phase in made.phases)
-    return Price(phases, tuple(f"{seat}: {why}" for seat, why in (gaps or {}).items()), tuple(_advice(made, state)))
-
-
-def _advice(made: Plan, state: ClusterState) -> Iterator[str]:
-    """The size of the replication backlog that would save restarted replicas a full copy."""
-    restarted = (resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
-    late = [resync for resync in restarted if resync is not None and resync.enough]
-    if late:
-        most = max(late, key=lambda resync: resync.enough)
-        yield (
-            f"{count(len(late), 'restarted replica')} will take a full copy: up to {size(most.written)} are written in a "
-            f"second, and the backlog holds {size(most.backlog)}. To avoid that, first set repl-backlog-size to "
-            f"{most.enough // 2**20 + 1}mb, and deploy"
-        )
+    advice = backlog_advice(resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
+    return Price(phases, tuple(f"{seat}: {why}" for seat, why in (gaps or {}).items()), advice)
 
 
 def moved_slots(step: Step) -> SlotSet:

@@ -7,9 +7,10 @@ written meanwhile. Tested with Redis 7.0 and 8.0, and Valkey 8.1 and 9.1.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from shardwright.model.wording import count, size
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.rates import COPIED_BYTES, START
 
@@ -58,6 +59,19 @@ def resync(server: ObservedServer, mates: Sequence[ObservedServer]) -> Resync | 
     copied = (data or None) if keys else 0
     delay = int(server.settings.get("repl-diskless-sync-delay", "5"))
     return Resync(copied, away + delay + data / COPIED_BYTES, written, backlog, RESERVE * missed if resumes else 0)
+
+
+def backlog_advice(restarted: Iterable[Resync | None]) -> tuple[str, ...]:
+    """The size of the replication backlog that would save restarted replicas a full copy; empty if none would help."""
+    late = [one for one in restarted if one is not None and one.enough]
+    if not late:
+        return ()
+    most = max(late, key=lambda one: one.enough)
+    return (
+        f"{count(len(late), 'restarted replica')} will take a full copy: up to {size(most.written)} are written in a "
+        f"second, and the backlog holds {size(most.backlog)}. To avoid that, first set repl-backlog-size to "
+        f"{most.enough // 2**20 + 1}mb, and deploy",
+    )
 
 
 def _knows_where_it_stood(view: ObservedServer) -> bool:

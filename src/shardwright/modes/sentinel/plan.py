@@ -21,6 +21,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, Promote, StopMonitoring
 from shardwright.modes.replication.setting_hazards import setting_hazards
 from shardwright.modes.replication.setting_trials import setting_phases, setting_steps, untried_settings
+from shardwright.modes.replication.silence_remedies import remedies
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
@@ -84,7 +85,7 @@ def refuse_silent(topology: Topology, state: State) -> None:
     if missing:
         lines = "\n".join(f"- {seat}: {state.silences[seat].detail}" for seat in missing)
         text = f"{len(missing)} of {len(everyone)} servers and Sentinels did not answer:\n{lines}"
-        hint = f"shardwright deploy {ENVIRONMENT}  starts those that are down"
+        hint = f"bring them back: {remedies(map(state.silences.get, missing))}"
         raise ServersSilent(text, len(missing), len(everyone), hint=hint)
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, Restart, Until
+from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price
 from shardwright.modes.replication.rates import COPIED_BYTES, START
-from shardwright.modes.replication.resync import resync
+from shardwright.modes.replication.resync import Resync, backlog_advice, resync
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
@@ -22,16 +22,22 @@ HELD_BACK = 1.0
 
 def price(made: Plan, topology: Topology, state: State) -> Price:
     """The price of a plan. `state` is the one that the plan was made on."""
-    return Price(tuple(_phase(phase, state) for phase in made.phases), advice=tuple(_advice(made, topology, state)))
+    advice = (*backlog_advice(_resyncs(made.steps, state)), *_advice(made, topology, state))
+    return Price(tuple(_phase(phase, state) for phase in made.phases), advice=advice)
+
+
+def _resyncs(steps: Iterable[Step], state: State) -> Iterator[Resync]:
+    """How the servers come back that these steps restart."""
+    for step in steps:
+        if isinstance(step, Restart) and step.node in state.servers:
+            mates = [view for seat, view in state.servers.items() if seat != step.node]
+            if found := resync(state.servers[step.node], mates):
+                yield found
 
 
 def _phase(phase: Phase, state: State) -> PhasePrice:
     copied = [state.servers[step.primary].memory for step in phase.steps if isinstance(step, Replicate)]
-    back = []
-    for step in phase.steps:
-        if isinstance(step, Restart) and step.node in state.servers:
-            mates = [view for seat, view in state.servers.items() if seat != step.node]
-            back += [found] if (found := resync(state.servers[step.node], mates)) else []
+    back = [*_resyncs(phase.steps, state)]
     seconds = PHASE + max((size / COPIED_BYTES for size in copied), default=0.0) + sum(one.seconds for one in back)
     seconds += PREFERENCE * any(isinstance(step, Configure) and step.temporary for step in phase.steps)
     seconds += START * any(isinstance(step, Restart) for step in phase.steps) * (not back)

@@ -15,6 +15,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.replication.running_servers import failing_disks, running
+from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.state import ServerView, State, unreached
 from shardwright.modes.sentinel.topology import Topology
@@ -46,7 +47,7 @@ def verify(topology: Topology, state: State, extra_findings: Iterable[Finding] =
 
 def _silent(state: State) -> Iterator[Finding]:
     for seat, silence in state.silences.items():
-        yield Finding("node-silent", Severity.ERROR, str(seat), f"{seat}: {silence.detail}", f"{DEPLOY}  starts it")
+        yield Finding("node-silent", Severity.ERROR, str(seat), f"{seat}: {silence.detail}", remedy(silence))
 
 
 def _agreement(topology: Topology, state: State) -> Iterator[Finding]:

@@ -20,11 +20,11 @@ from shardwright.modes.cluster.observation import NodeView, Observation, Role
 from shardwright.modes.cluster.parsing import look_commands, parse_view, with_client_ports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.read_clients import loads_with_clients
 from shardwright.ports import Answer, ReplyError, Transport
 from shardwright.server.commands import LIST_FUNCTIONS
-from shardwright.server.error_replies import RefusalReason, reason_of
+from shardwright.server.error_replies import silence_reason
 from shardwright.server.function_libraries import hashes, read_libraries
-from shardwright.server.load import idle_seconds
 from shardwright.server.replies import Unreadable, printable
 
 ALWAYS = (
@@ -47,39 +47,15 @@ long the servers refuse a forgotten node, whether a restore is unfinished, and w
 TIMEOUT = 5.0
 """Seconds that one node has for one look, including the connection."""
 
-_SILENCES = {
-    RefusalReason.UNAUTHORISED: "unauthorised",
-    RefusalReason.LOADING: "loading",
-    RefusalReason.BUSY: "busy",
-    RefusalReason.CLIENTS_FULL: "clients-full",
-    RefusalReason.CLUSTER_DISABLED: "not-a-cluster-node",
-}
-"""The reason of the silence, by the reason of the refusal. All other refusals are "unreadable"."""
-
 
 def read_state(topology: Topology, transport: Transport, *, timeout: float = TIMEOUT) -> ClusterState:
     """Read the state of all nodes of `topology`, and of its spares that are in the cluster."""
     names = [name for name, _ in (*topology.live, *topology.settings)]
     seats = (*topology.nodes, *topology.spares)
     seen = observe(transport, seats, [*dict.fromkeys([*names, *ALWAYS])], timeout=timeout)
-    seen = _with_idle(seen, dict(topology.settings).get("timeout", "0"), transport, timeout)
-    return merge_views(seen, topology.spares)
-
-
-def _with_idle(seen: Observation, wanted: str, transport: Transport, timeout: float) -> Observation:
-    """Add how long clients have been idle, for servers whose `timeout` will change.
-
-    No other check needs the list of clients.
-    """
-    asked = [e for e, view in seen.views.items() if wanted != "0" and view.settings.get("timeout") != wanted]
-    if not asked:
-        return seen
-    views = dict(seen.views)
-    for seat, answer in transport.ask(dict.fromkeys(asked, (("CLIENT", "LIST"),)), timeout=timeout).items():
-        if not isinstance(answer, Silence) and isinstance(answer[0], bytes):
-            idle = idle_seconds(answer[0].decode("utf-8", "replace").splitlines())
-            views[seat] = replace(views[seat], load=replace(views[seat].load, idle=idle))
-    return Observation(views, seen.silences)
+    loads = loads_with_clients(seen.views, dict(topology.settings), transport, timeout)
+    views = {seat: replace(view, load=loads[seat]) if seat in loads else view for seat, view in seen.views.items()}
+    return merge_views(Observation(views, seen.silences), topology.spares)
 
 
 def read_fitted_state(topology: Topology, transport: Transport) -> tuple[Topology, ClusterState]:
@@ -124,8 +100,7 @@ def read_view(seat: Seat, answer: Answer, transport: Transport) -> NodeView | Si
         return Silence(seat, "unresolved", printable(error.message))
     refused = next((reply for reply in answer[:4] if isinstance(reply, ReplyError)), None)
     if refused is not None:
-        reason = _SILENCES.get(reason_of(refused.message), "unreadable")
-        return Silence(seat, reason, printable(refused.message), at.host, at.port)
+        return Silence(seat, silence_reason(refused.message), printable(refused.message), at.host, at.port)
     try:
         return parse_view(seat, at.host, at.port, with_client_ports(answer, at.port, at.tls_port))
     except Unreadable as error:

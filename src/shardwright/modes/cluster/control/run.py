@@ -23,7 +23,6 @@ from shardwright.modes.cluster.control.read_restart_needs import outdated_by_vie
 from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.fingerprint import Basis, basis
-from shardwright.modes.cluster.silence_remedies import lacking_rights
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
@@ -32,6 +31,7 @@ from shardwright.modes.replication.control.password_rotation import refused
 from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.replication.password_findings import standing_findings
 from shardwright.modes.replication.restart_needs import outdated_findings
+from shardwright.modes.replication.silence_remedies import lacking_rights
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport

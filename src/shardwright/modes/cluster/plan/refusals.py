@@ -17,9 +17,9 @@ from shardwright.modes.cluster.domain_losses import owners_gone, votes_missing
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
-from shardwright.modes.cluster.silence_remedies import remedies
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.silence_remedies import remedies
 from shardwright.server.limits import disk_hint
 
 

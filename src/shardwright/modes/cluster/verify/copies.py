@@ -8,9 +8,9 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
-from shardwright.modes.cluster.silence_remedies import remedies, remedy
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.modes.replication.silence_remedies import remedies, remedy
 
 LAG_LIMIT = 10 * 1024 * 1024
 """Bytes that a replica may lag behind.

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.modes.cluster.domain_losses import owner_count, owners_gone, votes_missing
-from shardwright.modes.cluster.silence_remedies import remedy
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.silence_remedies import remedy
 
 
 def membership(topology: Topology, state: ClusterState) -> Iterator[Finding]:

@@ -18,7 +18,7 @@ from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.restart_needs import refuse_upgrade_path
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
-from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds, restart_needs
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import State, busy, incomplete, loading, unlinked, unsettled
@@ -90,6 +90,7 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
 
 def _judged(topology: Topology, state: State, known: RestartNeeds, context: RunContext) -> State:
     """The state for the planner. It lists servers that need a restart only if this run may restart them."""
+    state = with_clients(topology, state, context.transport)
     return known.add(topology, state) if context.restarts else state
 
 

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
+from shardwright.modes.replication.control.read_clients import loads_with_clients
 from shardwright.modes.sentinel.leaving import without_departed
 from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sentinel_questions, server_questions
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.ports import Answer, Command, Transport
+from shardwright.server.error_replies import silence_reason
 from shardwright.server.replies import Unreadable, printable
 
 ALWAYS = ("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", "dir")
@@ -46,8 +49,15 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
             else:
                 views[seat] = parse_server(at, answer)
         except (Unreadable, ObservationError) as error:
-            silences[seat] = Silence(seat, "unreadable", printable(str(error)))
+            silences[seat] = Silence(seat, silence_reason(str(error)), printable(str(error)))
     return without_departed(topology, State(views, watching, silences))
+
+
+def with_clients(topology: Topology, state: State, transport: Transport) -> State:
+    """The state with the data of clients that is needed to judge changed settings."""
+    loads = loads_with_clients(state.servers, dict(topology.settings), transport, TIMEOUT)
+    views = {seat: replace(state.servers[seat], load=load) for seat, load in loads.items()}
+    return replace(state, servers={**state.servers, **views})
 
 
 def _ask(transport: Transport, questions: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Answer]:

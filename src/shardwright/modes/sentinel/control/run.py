@@ -21,7 +21,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.converge import converge
-from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.sentinel.control.single_writer import try_writes
 from shardwright.modes.sentinel.fingerprint import basis
@@ -82,7 +82,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     else:
         topology, state, known = restart_needs(topology, state, context)
         state = known.add(topology, state) if context.restarts else state
-    made = plan(topology, state)
+    made = plan(topology, with_clients(topology, state, context.transport))
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *made.phases, *logins.after)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
     return PlanPreview(made, price(made, topology, state), facts)
@@ -101,6 +101,7 @@ def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
     context = logins.context
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
     refuse_other_names(topology, state)
+    state = with_clients(topology, state, context.transport)
     hazards = setting_hazards(topology, state.staying, lambda _: topology.name)
     require_consent(Plan((), (*logins.hazards, *hazards), ""), context.allowed)
 

@@ -28,7 +28,9 @@ def remedy(silence: Silence | None) -> str:
     """How to bring this server back."""
     if silence and lacks_right(silence.detail):
         return f"run there: {_grant(silence.detail)}"
-    return _WAYS.get(silence.reason if silence else "", "bring it back")
+    return _WAYS.get(
+        silence.reason if silence else "", f"see its log and its host; then: shardwright deploy {ENVIRONMENT}"
+    )
 
 
 def remedies(silences: Iterable[Silence | None]) -> str:
