@@ -140,6 +140,8 @@ def test_a_host_without_a_known_key_is_refused(three: Deployed) -> None:
     subprocess.run(["ssh-keygen", "-q", "-p", "-P", "", "-N", "a passphrase", "-f", locked], check=True)
     three.write(three.spec("bundled").replace(str(three.hosts[0].ssh_key), str(locked)))
     explained(three.run(), 3, "ssh-refused", "h3 (", f"{locked} has a passphrase", f"ssh-add {locked}")
+    planned = three.shardwright("plan", ".")
+    assert f"ssh-add {locked}" in " ".join(str(planned).split()), "shardwright's own ssh names the cause, too"
     assert three.untouched()
 
 

@@ -16,7 +16,8 @@ from typing import Protocol
 from shardwright.errors import ObservationError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts import bootstrap
-from shardwright.platforms.hosts.script_errors import require_run, subject
+from shardwright.platforms.hosts.login_errors import login_error
+from shardwright.platforms.hosts.script_errors import require_run, subject, sudo_rule
 from shardwright.spec.model import HostSpec
 
 
@@ -87,38 +88,9 @@ def _limit(seconds: float) -> Iterator[None]:
 
 def refused(host: HostSpec, words: str) -> ObservationError:
     """The error for a host that can't be reached or refuses the login, from the message of ssh or Ansible."""
-    said = " ".join(words.split())[-400:]
-    known_hosts = host.ssh.known_hosts or "known_hosts"
-    for mark, code, text, hint in (
-        (
-            "HOST IDENTIFICATION HAS CHANGED",
-            "host-key-changed",
-            f"its ssh host key is not the one in {known_hosts}",
-            "find out why: the host was reinstalled, or another machine pretends to be it; only then replace its key there",
-        ),
-        (
-            "Host key verification failed",
-            "host-key-unknown",
-            f"no ssh host key for it in {known_hosts}",
-            f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints",
-        ),
-        (
-            "Permission denied (",
-            "ssh-refused",
-            said,
-            "check ansible_user and its key (with our inventory: ssh.user, ssh.key), and authorized_keys on the host",
-        ),
-        (
-            "sudo password",
-            "sudo-refused",
-            f"{host.ssh.user or 'the user'} may not use sudo without a password ({said})",
-            "give --ask-become-pass, or put into /etc/sudoers.d/shardwright: USER ALL=(root) NOPASSWD: ALL",
-        ),
-    ):
-        if mark in words:
-            return ObservationError(code, f"{subject(host)}: {text}", hint=hint)
-    return ObservationError(
-        "host-unreachable",
-        f"{subject(host)}: {said}",
-        hint="check that the host is up and that ssh reaches it from here; then run again",
-    )
+    if "sudo password" in words:
+        user, said = host.ssh.user or "the user", " ".join(words.split())[-400:]
+        hint = f"give --ask-become-pass, or {sudo_rule(host.ssh.user or 'USER', said)}"
+        text = f"{subject(host)}: {user} may not use sudo without a password ({said})"
+        return ObservationError("sudo-refused", text, hint=hint)
+    return login_error(host, words, login="ansible_user and its key (with our inventory: ssh.user, ssh.key)")

@@ -9,7 +9,6 @@ here.
 from __future__ import annotations
 
 import os
-import re
 import signal
 import sys
 from collections.abc import Callable, Iterable
@@ -27,10 +26,9 @@ from shardwright.errors import ApplyError, ObservationError, ShardwrightError, m
 from shardwright.frontends.pyinfra import connections, option_checks
 from shardwright.frontends.pyinfra.run_state import Run
 from shardwright.model.wording import printable
-from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.login_errors import host_key_changed, login_error
 from shardwright.report import ledger
 from shardwright.spec.model import HostSpec
-from shardwright.spec.ssh_key import has_passphrase
 
 
 def install(state: State, run: Run, ended: Callable[[Run], None]) -> None:
@@ -170,43 +168,8 @@ class _Connecting(BaseStateCallback):
         result.errors = (_connect_error(result.spec, error),)
 
 
-def _missing_key(text: str) -> str:
-    """The host without a known key: the host itself or its jump host."""
-    found = re.search(r"No host key for (\S+)", text)
-    return f"no ssh host key for {found[1] if found else 'it'}"
-
-
 def _connect_error(host: HostSpec, error: Exception) -> ShardwrightError:
-    who, known_hosts, key = subject(host), host.ssh.known_hosts or "~/.ssh/known_hosts", host.ssh.key
     cause = error.__context__
-    text = str(error)
     if isinstance(cause, BadHostKeyException):
-        found, wanted = cause.key.fingerprint, cause.expected_key.fingerprint
-        return ObservationError(
-            "host-key-changed",
-            f"{who}: its ssh host key is {found}, wanted {wanted} ({known_hosts})",
-            hint="find out why: the host was reinstalled, or another "
-            "machine pretends to be it; only then replace its key there",
-        )
-    if "No host key for" in text:
-        return ObservationError(
-            "host-key-unknown",
-            f"{who}: {_missing_key(text)} in {known_hosts}",
-            hint=f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints",
-        )
-    if "uthentication" in text and key and has_passphrase(key):
-        text = f"{who}: {key} has a passphrase, and no ssh agent has the key ({text})"
-        return ObservationError(
-            "ssh-refused", text, hint=f"ssh-add {key}, then run again; in CI, use a key without a passphrase"
-        )
-    if "uthentication" in text:
-        return ObservationError(
-            "ssh-refused",
-            f"{who}: {text}",
-            hint="check ssh.user and ssh.key in cluster.yml, and the user's authorized_keys on the host",
-        )
-    return ObservationError(
-        "host-unreachable",
-        f"{who}: {text}",
-        hint="check that the host is up and that ssh reaches it from here; then run again",
-    )
+        return host_key_changed(host, f"is {cause.key.fingerprint}, but it is {cause.expected_key.fingerprint}")
+    return login_error(host, str(error))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from shardwright.errors import ObservationError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bootstrap import CHANGE, COMMAND, COMPLETE, READ, script_input
+from shardwright.platforms.hosts.login_errors import login_error
 from shardwright.platforms.hosts.script_errors import require_run
 from shardwright.spec.model import HostSpec
 
@@ -40,8 +41,7 @@ class HostShell:
         except TimeoutError as error:
             raise ObservationError("host-too-slow", str(error), hint="check the host's load and network") from error
         except OSError as error:
-            hint = "check that the host is up and that ssh reaches it from here; then run again"
-            raise ObservationError("host-unreachable", str(error), hint=hint) from error
+            raise login_error(host, str(error)) from error
         return require_run(host, code == 0, out.splitlines(), err.splitlines())
 
 

@@ -1,0 +1,60 @@
+"""Says why an ssh login failed, from the words of ssh, paramiko, pyinfra or Ansible."""
+
+from __future__ import annotations
+
+import re
+
+from shardwright.errors import ObservationError
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.spec.model import HostSpec
+from shardwright.spec.ssh_key import has_passphrase
+
+_CHANGED = re.compile(r"HOST IDENTIFICATION HAS CHANGED|Host key for server \S+ does not match")
+_UNKNOWN = re.compile(r"No host key for (\S+)|Host key verification failed|not found in known_hosts")
+_REFUSED = re.compile(r"Permission denied \(|[Aa]uthentication|key file is encrypted")
+_SHOWN = 400
+"""Characters at the end of the words that an error quotes."""
+
+
+def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.key in cluster.yml") -> ObservationError:
+    """The error for a host that can't be reached, has the wrong host key, or refuses the login.
+
+    Args:
+        host: the host.
+        words: the message of the ssh client.
+        login: where the user has named the ssh user and key.
+    """
+    said, key = " ".join(words.split())[-_SHOWN:], host.ssh.key
+    if _CHANGED.search(words):
+        return host_key_changed(host, "is not the one")
+    if unknown := _UNKNOWN.search(words):
+        known_hosts = _known_hosts(host)
+        return ObservationError(
+            "host-key-unknown",
+            f"{subject(host)}: no ssh host key for {unknown[1] or 'it'} in {known_hosts}",  # or for its jump host
+            hint=f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints",
+        )
+    if not _REFUSED.search(words):
+        hint = "check that the host is up and that ssh reaches it from here; then run again"
+        return ObservationError("host-unreachable", f"{subject(host)}: {said}", hint=hint)
+    check = f"check {login}, and the user's authorized_keys on the host"
+    if key and has_passphrase(key):
+        return ObservationError(
+            "ssh-refused",
+            f"{subject(host)}: {key} has a passphrase, and the login failed ({said})",
+            hint=f"ssh-add {key}, then run again; in CI, use a key without a passphrase. If the agent has the key: {check}",
+        )
+    return ObservationError("ssh-refused", f"{subject(host)}: {said}", hint=check)
+
+
+def host_key_changed(host: HostSpec, found: str) -> ObservationError:
+    """The error for a host with another key than the known one. `found` stands between "key" and "in known_hosts"."""
+    return ObservationError(
+        "host-key-changed",
+        f"{subject(host)}: its ssh host key {found} in {_known_hosts(host)}",
+        hint="find out why: the host was reinstalled, or another machine pretends to be it; only then replace its key there",
+    )
+
+
+def _known_hosts(host: HostSpec) -> str:
+    return host.ssh.known_hosts or "~/.ssh/known_hosts"
