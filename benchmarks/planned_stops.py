@@ -2,7 +2,7 @@
 
     sudo python -m benchmarks.planned_stops [--engines redis valkey bundled] [--rounds 1] [--keep]
 
-Each engine is deployed to six fresh hosts of the test lab. Each command hits the primary of another shard. A writer tries
+Each engine is deployed to six fresh hosts of the test lab. Each command hits another server. A writer tries
 both members of that shard every 2 ms, until the old primary is back as a replica. At the end, all keys that WAIT had
 confirmed must still exist.
 """
@@ -27,9 +27,9 @@ from tests.kit.write_gap import longest_gap
 from .common import BenchmarkError, Spread, load, save, table, write_section
 
 UNIT = "shardwright-trial@6379"
-TAGS = {"stop": "{a0}", "restart": "{a1}", "reboot": "{a2}"}
-"""The verbs of systemctl, each with a hash tag of its own shard."""
-GOAL = 0.3
+TAGS = {"stop": "{a0}", "restart": "{a1}", "reboot": "{a2}", "kill": "{a0}"}
+"""The verbs of systemctl, each with the hash tag of its shard. `kill` sends SIGKILL: a crash, for comparison."""
+GOAL, GOAL_AFTER_KILL = 0.3, 0.5
 """After a longer gap, the logs of both members are printed."""
 VOTE_PAUSE = 30
 """Redis votes on the successor of a primary only once in so many seconds: twice the node timeout."""
@@ -86,7 +86,8 @@ def outage(hosts: list[LabHost], verb: str) -> float:
             raise BenchmarkError(f"{heir.name} did not confirm the keys")
 
     def ended_and_back() -> None:
-        old.exec("systemctl reboot" if verb == "reboot" else f"systemctl {verb} {UNIT}", check=verb != "reboot")
+        words = {"reboot": "reboot", "kill": f"kill --signal=KILL {UNIT}"}.get(verb, f"{verb} {UNIT}")
+        old.exec(f"systemctl {words}", check=verb != "reboot")
         wait_for(lambda: told(heir, "role") == "master", f"{heir.name} is the primary")
         if verb == "stop":
             old.exec(f"systemctl start {UNIT}")
@@ -94,7 +95,7 @@ def outage(hosts: list[LabHost], verb: str) -> float:
         wait_for(lambda: told(old, "master_link_status") == "up", f"{old.name} follows")
 
     gap = longest_gap([partial(client, old), partial(client, heir)], f"{tag}gap", ended_and_back, 1)
-    if gap > GOAL:
+    if gap > (GOAL_AFTER_KILL if verb == "kill" else GOAL):
         print(
             *(host.exec(f"journalctl -q -o short-precise -u {UNIT} --since=-2min").stdout for host in (old, heir)),
             sep="\n",

@@ -136,7 +136,7 @@ def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(made
     made.write_everywhere("kept")
     data = "/var/lib/shardwright/trial/6379"
     pid = old.exec(["systemctl", "show", "-p", "MainPID", "--value", SERVER]).stdout.strip()
-    old.exec(["sh", "-c", f"kill -9 {pid}; rm -rf {data}/appendonlydir {data}/dump.rdb"])
+    old.exec(["sh", "-c", f"rm -rf {data}/appendonlydir {data}/dump.rdb; kill -9 {pid}"])
     wait_for(lambda: made.primary() not in (None, old))
     wait_for(lambda: old.exec(["systemctl", "is-active", SERVER], check=False).stdout.strip() == "active")
     wait_for(lambda: client(old.address, 6379).get("greeting") == "kept")
