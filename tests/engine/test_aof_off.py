@@ -63,6 +63,22 @@ def test_nothing_on_a_disk_is_lost_when_all_are_killed_while_it_is_switched_off_
         assert {made.client(n).config_get("appendonly")["appendonly"] for n in range(6)} == {"yes"}
 
 
+def test_writes_after_the_snapshot_survive_a_crash_of_all_once_the_file_is_off(tmp_path: Path) -> None:
+    """Between the deploy's snapshot and its switch, writes reach only the append-only file. Nobody saves again."""
+    with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
+
+        def write() -> None:
+            made.write(0, 10)
+            made.wait_for_files(0, 3)
+
+        made.switch(SAVED, meanwhile=write)
+        assert (made.data(0) / "dump.rdb").exists()
+        assert made.client(0).info("persistence")["rdb_changes_since_last_save"] > 0, "the snapshot lacks writes"
+        made.kill(*range(6))
+        made.start(*range(6))
+        assert made.lost() == 0
+
+
 def test_a_crash_in_the_first_rewrite_after_it_is_on_again_loses_nothing_either(tmp_path: Path) -> None:
     """The old append-only file is still there, and the new one is not written yet."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:

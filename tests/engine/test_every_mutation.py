@@ -1,5 +1,6 @@
-"""A healthy cluster, broken in one way after the other by a plain client: `verify` or `drift` must say so each time.
+"""A healthy cluster, broken in one way after the other by a plain client: `verify` must say so each time.
 
+The exception is a setting that `cluster.yml` does not name and that does no harm yet: only `drift` reports it.
 A way that yields no finding is a false green. All ways share one cluster: each is undone, and the cluster is then clean
 again. Commands are told to `p0` to `p2` (primaries), `r0` to `r2` (their replicas), `s` (a server outside) or `all` six.
 """
@@ -11,7 +12,6 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 from redis import ResponseError
@@ -37,6 +37,8 @@ DECLARED = {
     "cluster-allow-replica-migration": "no",
 }
 PLACES = {"p0": [0], "p1": [1], "p2": [2], "r0": [3], "r1": [4], "r2": [5], "s": [6], "all": [*range(6)]}
+SEEN_BY_BOTH = ("replication-login", "user-open", "functions-differ")
+"""Findings whose cause is drift, too."""
 LIMIT = 60.0
 """Seconds that servers have to notice what was done to one of them."""
 
@@ -221,19 +223,20 @@ class Broken:
             return "FORGET" in command  # another node has passed it on
         return True
 
-    def found(self) -> set[str]:
-        """The codes of all that `verify` and `drift` have against this cluster."""
+    def verified(self) -> set[str]:
+        """The codes of all that `verify` has against this cluster."""
         context = self.made.context(pace=10)
         rotation = Rotation(context.security, context.transport, lambda login: RespTransport(LocalAddresses(), login))
         verified = verify_only(self.made.topology, replace(context, rotation=rotation)).report.findings
-        drift: tuple[Any, ...] = find_drift(self.made.topology, self.made.context()).report.drift or ()
-        return {f.code for f in verified if f.severity.value in ("error", "warning")} - {"version-insecure"} | {
-            d.code for d in drift
-        }
+        return {f.code for f in verified if f.severity.value in ("error", "warning")} - {"version-insecure"}
+
+    def drifted(self) -> set[str]:
+        """The codes of all that `drift` has against it."""
+        return {row.code for row in find_drift(self.made.topology, self.made.context()).report.drift or ()}
 
     def await_clean(self) -> None:
         deadline = time.monotonic() + 2 * LIMIT
-        while found := self.found():
+        while found := self.verified() | self.drifted():
             assert time.monotonic() < deadline, f"nobody has done anything to this cluster: {found}"
             time.sleep(0.1)
 
@@ -246,9 +249,12 @@ def test_no_mutation_is_green(whole: Broken, mutation: Mutation) -> None:
     whole.tell(mutation.do)
     try:
         deadline = time.monotonic() + LIMIT
-        while mutation.code not in (found := whole.found()):
+        look = whole.drifted if mutation.code.startswith("drift-") else whole.verified
+        while mutation.code not in (found := look()):
             assert time.monotonic() < deadline, f"{mutation.code} is not among {found}"
             time.sleep(0.1)
+        if mutation.code in SEEN_BY_BOTH:
+            assert whole.drifted()
     finally:
         whole.undo(mutation)
 

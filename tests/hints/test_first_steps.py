@@ -153,7 +153,7 @@ def test_the_option_of_the_hint_allows_what_was_refused(verb: str) -> None:
     if verb == "apply":
         refused.reword(for_apply)
     words = shlex.split(advised(f"{verb} cache", str(refused)))
-    given = main.commands[verb].make_context(verb, words[1:]).params
+    given = main.commands[verb].make_context(verb, words[1:], **main.context_settings).params
     if verb == "apply":
         allowed = read_consents(given["allow"])
     else:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import pty
 import re
@@ -183,7 +184,9 @@ def deploy_from_the_wheel(me: Newcomer, ports: range) -> None:
             True,
             True,
         ), said
-        code, said = me.types(f"{deploy} | head -1")  # the pipe is closed at once, and the run goes on
+        assert f"{ports[5]}.conf" in me.types(f"{look} --full")[1], "the plan names the files, too"
+        assert "shards" in json.loads(me.types("shardwright schema")[1])["properties"]
+        code, said = me.types(f"{deploy} 2>&1 | head -1")  # the pipe is closed at once, and the run goes on
         assert code == 0, said
         assert redis.Redis(port=ports[0]).cluster("info")["cluster_state"] == "ok"
         assert me.types('grep -q \'"verdict": "proved"\' reports/latest.json')[0] == 0

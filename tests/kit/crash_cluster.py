@@ -134,17 +134,20 @@ class Cluster:
             self.confirmed |= batch
         return batch
 
-    def switch(self, wanted: Persistence, killed_at: int = 0) -> None:
+    def switch(self, wanted: Persistence, killed_at: int = 0, meanwhile: Callable[[], object] = tuple) -> None:
         """Change the persistence in the order of a deploy.
 
         First it writes files with the old `appendonly`, then it changes the servers, then it writes the new
-        `appendonly`. With `killed_at`, the deploy dies when that many servers have been changed.
+        `appendonly`. With `killed_at`, the deploy dies when that many servers have been changed. `meanwhile` is called at
+        each step as long as all primaries have an append-only file.
         """
 
         def look(event: object) -> None:
             on = [self.client(n).config_get("appendonly")["appendonly"] == "yes" for n in range(6)]
             if killed_at and on.count(wanted.aof) >= killed_at:
                 raise Killed
+            if all(on[n] for n in range(6) if self.role(n) == "master"):
+                meanwhile()
 
         configs = [Path(instance.config) for instance in self.made.blueprint.instances]
         old = ["yes" if "\nappendonly yes\n" in config.read_text("utf-8") else "no" for config in configs]

@@ -68,7 +68,9 @@ def refusal(command: click.Command, words: list[str], text: Text) -> str:
     if text.general:
         words = [*takewhile(ARGUMENT.fullmatch, words)]
     try:
-        given = command.make_context("", [*words]).params
+        given = command.make_context(
+            "", [*words], **main.context_settings
+        ).params  # click keeps the first names of --help
     except (click.MissingParameter, click.BadOptionUsage) as error:
         return "" if text.general else error.format_message()
     except click.UsageError as error:

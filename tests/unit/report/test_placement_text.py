@@ -32,6 +32,15 @@ def test_each_server_has_a_line_with_its_domains_that_fits_60_columns() -> None:
     assert max(map(len, lines[:7])) <= 60
 
 
+def test_racks_have_a_column_if_hosts_name_them() -> None:
+    spec = specs.staging()
+    racks = {host.name: f"r{n}" for n, host in enumerate(spec.hosts)}
+    hosts = tuple(replace(host, rack=racks[host.name]) for host in spec.hosts)
+    lines = placement_text(planned_placement(topology_of(replace(spec, hosts=hosts)))).splitlines()
+    head, *rows = (line.split() for line in lines[:7])
+    assert {row[1].split(":")[0]: row[head.index("rack")] for row in rows} == racks
+
+
 @pytest.mark.parametrize(
     ("settings", "zone"),
     [
