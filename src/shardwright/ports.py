@@ -190,7 +190,7 @@ class Lock(Protocol):
         ...
 
     def require(self) -> None:
-        """Check that no other run has taken the lock since. Called before each phase.
+        """Check that this run has not lost the lock. Called before each phase, and before a host is changed.
 
         Raises:
             PlanError: ``lock-lost``.

@@ -24,6 +24,7 @@ ELSEWHERE = {
     f"{TYPED}::test_doing_what_the_hint_says_ends_the_problem": "spec-missing environment-exists drill-unconfirmed",
     f"{TYPED}::test_hints_lead_from_servers_that_do_not_run_to_the_deploy": "server-unreachable servers-not-running",
     f"{TYPED}::test_the_option_of_the_hint_allows_what_was_refused": " ".join(CONSENTS),
+    "integration/test_ansible_lab.py::test_each_failure_has_its_code_and_can_be_repaired": "sudo-refused",
     "integration/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": "data-path-changed",
     "integration/test_kubernetes_architectures.py::"
     "test_a_node_with_another_architecture_gets_its_engine_by_the_command_of_the_hint": "node-architecture",

@@ -247,6 +247,17 @@ class TestOneAfterTheOther:
         assert json.loads(last)["run"]["verdict"] != "proved"
         pair.by_pyinfra.exec("systemctl start shardwright-trial@6381")
 
+    def test_a_harmful_setting_reaches_no_file_whichever_roles_run(self, pair: Pair) -> None:
+        asked = "cat /etc/shardwright/trial/63[0-9][0-9].conf"
+        before, text = pair.by_pyinfra.exec(asked).stdout, (pair.ansible.directory / "cluster.yml").read_text()
+        pair.ansible.write(text.replace("maxmemory: 64mb", "maxmemory: 1mb"))
+        refused, alone = pair.ansible.play(), pair.ansible.play("--tags", "cluster")
+        pair.ansible.write(text)
+        explained(refused, "hazard-not-allowed", "refuses-writes")
+        assert "host-left-out" in alone.out, alone
+        assert pair.by_pyinfra.exec(asked).stdout == before
+        assert {settings_of(pair.by_pyinfra, port)["maxmemory"] for port in PORTS} == {str(64 << 20)}
+
     def test_a_play_applies_settings_by_a_rolling_restart(self, pair: Pair) -> None:
         asked = "for port in $(seq 6379 6384); do systemctl show -p MainPID --value shardwright-trial@$port; done"
         before = pair.by_pyinfra.exec(asked).stdout.split()
@@ -298,6 +309,13 @@ class TestFailures:
 
     def test_each_failure_has_its_code_and_can_be_repaired(self, lab: Lab, two: tuple[Played, list[LabHost]]) -> None:
         cluster, hosts = two
+        hosts[1].exec("rm -f /etc/sudoers.d/deploy; sed -i '/^deploy/d; /^%sudo/d' /etc/sudoers")
+        refused = cluster.play("-vvv")
+        explained(refused, "sudo-refused", "h2 (")
+        rule = re.search(r"put into (\S+): (deploy ALL=\(root\) NOPASSWD: ALL)", refused.out + refused.err)
+        assert rule, refused
+        hosts[1].exec(f"echo '{rule[2]}' >{rule[1]}")  # the next play needs it to see who has the port
+
         script = "import socket, time; s = socket.create_server(('', 6380)); time.sleep(600)"
         hosts[1].exec(["systemd-run", "--unit=holder", "python3", "-c", script])
         taken = cluster.play("-vvv")
@@ -305,10 +323,6 @@ class TestFailures:
         assert taken.counted("failed") == {"h1": 0, "h2": 1}
         assert self.untouched(hosts)
         hosts[1].exec("systemctl stop holder")
-
-        hosts[1].exec("mv /etc/sudoers.d/deploy /root/ 2>/dev/null; sed -i.kept '/^deploy/d; /^%sudo/d' /etc/sudoers")
-        explained(cluster.play("-vvv"), "sudo-refused", "h2 (", "NOPASSWD")
-        hosts[1].exec("mv /root/deploy /etc/sudoers.d/ 2>/dev/null; mv /etc/sudoers.kept /etc/sudoers")
 
         lab.reset("h2", rekey=True)
         explained(cluster.play("-vvv"), "host-key-changed", "h2 (", "only then replace its key there")

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.blueprint_site import connect
+from tests.kit.deploy_lock import break_lock
 from tests.kit.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
 from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed, read_until
@@ -25,6 +26,8 @@ from tests.kit.login_writer import knocking
 from tests.kit.oom_killer import kill_for_memory
 from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
+
+from shardwright.platforms.hosts.control.lock import HEARTBEAT_SECONDS
 
 pytestmark = pytest.mark.engine
 
@@ -235,6 +238,20 @@ def test_deploys_and_applies_exclude_one_another(local: Local) -> None:
     finally:
         apply.kill()
         apply.communicate(timeout=30)
+    assert local.run().proved
+
+
+def test_a_deploy_that_has_lost_its_lock_starts_no_server(local: Local) -> None:
+    deploy = local.start()
+    read_until(deploy, "Install engine")
+    os.kill(deploy.pid, signal.SIGSTOP)
+    try:
+        break_lock(local.name)
+        time.sleep(HEARTBEAT_SECONDS)  # the next heartbeat is due
+    finally:
+        os.kill(deploy.pid, signal.SIGCONT)
+    _, said = deploy.communicate(timeout=120)
+    assert (deploy.returncode, "[lock-lost]" in said, local.servers()) == (4, True, []), said
     assert local.run().proved
 
 

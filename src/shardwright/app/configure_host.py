@@ -62,8 +62,10 @@ def apply_changes(
         lock_wait: seconds to wait for another process that installs packages.
 
     Raises:
-        ShardwrightError: a change failed, or is not allowed.
+        ShardwrightError: a change failed or is not allowed, or the run has lost the lock.
     """
+    if session.lock is not None:
+        session.lock.require()
     if any(isinstance(change.action, StartInstances) for change in found):
         # A disk may have been mounted since the first look.
         for error in access.missing_consents(inspection, session.options.allow):

@@ -111,6 +111,7 @@ class Session:
         last_record: the record that was written last; None if there is none yet.
         warn: called with warnings that are not part of the result.
         wording: replaces options in the text of errors by those of the front end.
+        lock: the cluster's lock while this run holds it. A front end that takes the lock itself sets it.
     """
 
     environment: Environment
@@ -127,8 +128,8 @@ class Session:
     last_record: RunRecord | None = None
     warn: Callable[[str], object] = _to_stderr
     wording: Wording = str
+    lock: Lock | None = None
     _failure: ShardwrightError | None = None
-    _lock: Lock | None = None
 
     def __post_init__(self) -> None:
         """Give the run its id."""
@@ -230,7 +231,7 @@ class Session:
                 self._tls_change(rotation.main),
                 self.options.bytes_per_second,
                 record=self.steps,
-                lock=self._lock,
+                lock=self.lock,
                 left_out=self.platform.left_out,
             )
 
@@ -268,11 +269,11 @@ class Session:
             yield ()
             return
         warned = lock.take()
-        self._lock = lock
+        self.lock = lock
         try:
             yield warned
         finally:
-            self._lock = None
+            self.lock = None
             lock.release()
 
     def count(self, error: ShardwrightError) -> None:
@@ -325,6 +326,7 @@ class Session:
             host_changes=tuple(self.platform.changes()),
             steps=(*self.admitted, *worded(self.admitting)),
             warnings=(*warnings, *self.platform.warnings(report)),
+            unsure=self.platform.unsure,
         )
 
     def fail(self, error: ShardwrightError) -> None:

@@ -64,6 +64,7 @@ class RunRecord:
         exit_code: exit code of the process.
         error_code: kebab-case code of the error that ended the run; empty without an error.
         error: text of that error with its hint; may have several lines.
+        unsure: whether a change failed or was cut off, so that it may be partly done.
     """
 
     run_id: str
@@ -82,6 +83,7 @@ class RunRecord:
     warnings: tuple[str, ...] = ()
     error_code: str = ""
     error: str = ""
+    unsure: bool = False
 
     @property
     def changed(self) -> bool:

@@ -97,10 +97,11 @@ def counts_text(report: Report, noun: str = "node") -> str:
 def changes_line(run: RunRecord) -> str:
     """What the run changed, in one line: ``changed: 24 things on 6 hosts, 14 cluster steps``."""
     if not run.host_changes and not run.steps:
-        return "nothing was changed"
+        return "a change failed or was cut off; it may be partly done" if run.unsure else "nothing was changed"
     hosts = len({host for host, _ in run.host_changes})
     parts = [f"{count(len(run.host_changes), 'thing')} on {count(hosts, 'host')}"] if hosts else []
     parts += [count(len(run.steps), "cluster step")] if run.steps else []
+    parts += ["perhaps more"] if run.unsure else []
     return f"changed: {', '.join(parts)}"
 
 

@@ -39,6 +39,15 @@ def test_an_unchanged_host_needs_no_second_connection(spec: str) -> None:
     assert len(busy.sent) == 1
 
 
+@pytest.mark.parametrize("looked", [None, {}])
+def test_the_role_cluster_alone_writes_no_file_whose_settings_nobody_has_judged(
+    spec: str, looked: dict[str, str] | None
+) -> None:
+    host = Scripted(captured(BARE))
+    assert hosts.bring(spec, "h1", host, stages=["files"], looked=looked, settled=True)["changed"] is False
+    assert host.sent == []
+
+
 def test_check_mode_sends_nothing_but_the_look(spec: str) -> None:
     host = Scripted(captured(BARE))
     result = hosts.bring(spec, "h1", host, stages=list(hosts.STAGES), check=True)

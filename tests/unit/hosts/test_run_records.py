@@ -96,6 +96,10 @@ def test_where_nobody_knows_what_came_of_a_change_nothing_is_claimed(environment
     last = recorded(run)
     assert last["verdict"] == "failed"
     assert "change" not in last["error"]
+    assert last["unsure"] is True
+    for name in ("latest.html", "latest.xml"):
+        text = (tmp_path / name).read_text()
+        assert ("nothing was changed" in text, "it may be partly done" in text) == (False, True), name
 
 
 def test_the_steps_before_a_later_failure_are_in_the_record(environment: Environment, tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from shardwright.adapters.ssh import SshTunnels
-from shardwright.errors import ObservationError
+from shardwright.errors import ObservationError, PlanError
 from shardwright.model.report import Severity
+from shardwright.platforms.hosts.bootstrap import BEGINS
 from shardwright.platforms.hosts.control import lock
 from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product, Ssh
 
@@ -41,6 +43,20 @@ def test_without_ssh_there_is_a_warning_and_no_refusal() -> None:
     assert "ssh to h1" in warning.message
     assert "nothing prevents a second deploy" in warning.message
     assert warning.hint
+
+
+def test_a_lock_whose_host_is_silent_counts_as_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The connection stays open and takes the heartbeats, as it does when the network fails."""
+    monkeypatch.setattr(lock, "SILENCE_SECONDS", 1)
+    ours, hosts = socket.socketpair()
+    with ours, hosts:
+        hosts.sendall(f"{BEGINS}\nheld\n".encode())
+        held = lock.require_lock(lock.HeldLock(ours, ""), "h1", "silent")
+        assert held is not None
+        assert hosts.recv(1) == b"."
+        time.sleep(1.1)
+        with pytest.raises(PlanError, match="lock-lost"):
+            held.require()
 
 
 def test_a_sudo_that_wants_a_password_is_told_as_that(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -67,9 +67,11 @@ def form(
     options = Options(given, restart, reports=Path(reports))
     if check:
         return _planned(loaded, hosts, options, say)
+    play_lock.forget_loss(loaded.path, play)
     lock = not play_lock.is_held(loaded.path, play)
     with _session(loaded, Command.DEPLOY, hosts, options, say, lock=lock, creates_pods=True) as session:
         session.admitted = tuple(admitted)
+        session.lock = play_lock.PlayLock(loaded.path, play)  # replaced by the task's own lock, if it takes one
         result = _shown(deploying.deploy(session), options.reports, say)
         written = on_kubernetes(loaded) and any(session.platform.changes())
         return result | {"changed": result["changed"] or written}

@@ -24,6 +24,7 @@ from shardwright.app.run_options import read_consents
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.frontends.ansible.host_results import seats_by_name
+from shardwright.frontends.ansible.play_lock import PlayLock
 from shardwright.frontends.ansible.remote_script import Remote, Run
 from shardwright.frontends.ansible.results import Result
 from shardwright.model.run import Command, Verdict
@@ -49,11 +50,12 @@ _GROUPS = (
 class _Task:
     """One host, during one Ansible task."""
 
-    def __init__(self, loaded: Environment, host: str, run: Run, allow: Sequence[str] = ()) -> None:
+    def __init__(self, loaded: Environment, host: str, run: Run, allow: Sequence[str] = (), play: int = 0) -> None:
         self.environment = loaded
         self.inspection = HostInspection(host_of(loaded, host))
         self.access = HostAccess(loaded.spec, loaded.blueprints, Remote(run))
         self._options = Options(tuple(allow))
+        self._lock = PlayLock(loaded.path, play)
 
     def look(self, *, needs_consent: bool) -> None:
         """Inspects the host. See `inspect_host`.
@@ -85,7 +87,7 @@ class _Task:
     @contextmanager
     def _session(self) -> Iterator[Session]:
         with hosts_platform(self.environment) as platform:
-            yield Session(self.environment, platform, Command.DEPLOY, self._options)
+            yield Session(self.environment, platform, Command.DEPLOY, self._options, lock=self._lock)
 
 
 def host_of(loaded: Environment, name: str) -> HostSpec:
@@ -165,6 +167,7 @@ def bring(
     check: bool = False,
     diff: bool = False,
     apt_lock_wait: int = batch_limits.LOCK_WAIT_SECONDS,
+    play: int = 0,
 ) -> Result:
     """Applies the changes that a host needs for its blueprint, limited to `stages`.
 
@@ -174,18 +177,20 @@ def bring(
         run: runs commands on the host.
         stages: names in `STAGES`; applied in the order of `STAGES`.
         looked: result of `look` in this play. If it has no changes for these stages, the host is not contacted.
-        settled: whether the servers already run with the wanted `appendonly`, so that the files may contain it.
+        settled: whether the servers already run with the wanted `appendonly`, so that the files may contain it. Then
+            only a host whose `looked` has deferred that change is contacted.
         allow: names of allowed hazards.
         check: whether to only report the changes.
         diff: whether to report differences of files.
         apt_lock_wait: seconds to wait for another process that installs packages.
+        play: process ID of the play, which may hold the cluster's lock.
 
     Raises:
         ShardwrightError: the host can't be inspected, must not be changed, or a change failed.
     """
-    if looked and "wanted" in looked and not _needed(looked, stages, settled):
+    if not _needed(looked or {}, stages, settled):
         return {"changed": False, "host": host, "done": []}
-    task = _Task(environment.load(Path(spec).resolve()), host, run, read_consents(allow))
+    task = _Task(environment.load(Path(spec).resolve()), host, run, read_consents(allow), play)
     task.look(needs_consent=True)
     chosen = frozenset(STAGES[name] for name in stages)
     done: list[str] = []
@@ -238,9 +243,9 @@ def keep(
 
 
 def _needed(looked: Mapping[str, Any], stages: Iterable[str], settled: bool) -> bool:
-    if settled:
+    if settled:  # without a look, nobody has judged the settings or made them live
         return bool(looked.get("deferred"))
-    return any(looked.get("wanted", {}).get(name) for name in stages)
+    return "wanted" not in looked or any(looked["wanted"].get(name) for name in stages)
 
 
 def _of(

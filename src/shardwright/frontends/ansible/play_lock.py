@@ -1,7 +1,7 @@
 """The cluster's lock for a whole play. A separate process holds it from the first inspection to the end.
 
-Ansible runs every task in its own short process, so no task could hold the lock. The holder runs only while it has the
-lock. Later tasks of the same play recognise it by its command line.
+Ansible runs every task in its own short process, so no task could hold the lock. Later tasks of the same play
+recognise the holder by its command line. If the holder loses the lock, it changes its command line to say so.
 """
 
 from __future__ import annotations
@@ -9,17 +9,42 @@ from __future__ import annotations
 import json
 import os
 import select
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.app import environment
 from shardwright.app.hosts_over_ssh import hosts_platform
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.report import Finding
+from shardwright.platforms.hosts.control.lock import lock_lost
 
 _ANSWER_SECONDS = 60
+_LOST = "lost"
+
+
+@dataclass(frozen=True, slots=True)
+class PlayLock:
+    """`ports.Lock` for the tasks after `taken`. `spec` is the resolved path of cluster.yml, `play` the play's process ID."""
+
+    spec: Path
+    play: int
+
+    def take(self) -> tuple[Finding, ...]:
+        """Does nothing: an earlier task has taken the lock."""
+        return ()
+
+    def require(self) -> None:
+        """See `ports.Lock.require`."""
+        if _find([*_words(self.spec, self.play), _LOST]):
+            raise lock_lost()
+
+    def release(self) -> None:
+        """Does nothing: the lock is held until the play ends."""
 
 
 @contextmanager
@@ -36,6 +61,7 @@ def taken(spec: Path, play: int) -> Iterator[None]:
     Raises:
         PlanError: ``locked``, with the run that holds the lock. It replaces any error of the body.
     """
+    forget_loss(spec, play)
     if is_held(spec, play):
         yield
         return
@@ -61,14 +87,29 @@ def _await_answer(holder: subprocess.Popen[bytes]) -> None:
 
 def is_held(spec: Path, play: int) -> bool:
     """Whether this play holds the lock of the cluster."""
-    wanted = [word.encode() for word in _words(spec, play)]
+    return _find(_words(spec, play)) is not None
+
+
+def forget_loss(spec: Path, play: int) -> None:
+    """End the holder if it has lost the lock, for example because the play rebooted its host. The caller takes it again."""
+    if holder := _find([*_words(spec, play), _LOST]):
+        with suppress(ProcessLookupError):
+            ended = os.pidfd_open(holder)
+            signal.pidfd_send_signal(ended, signal.SIGKILL)
+            select.select([ended], [], [], _ANSWER_SECONDS)
+            os.close(ended)
+
+
+def _find(words: list[str]) -> int | None:
+    """The ID of the process with these arguments."""
+    wanted = [word.encode() for word in words]
     for process in Path("/proc").glob("[0-9]*/cmdline"):
         try:
             if process.read_bytes().split(b"\0")[1:-1] == wanted:
-                return True
+                return int(process.parent.name)
         except OSError:
             continue
-    return False
+    return None
 
 
 def _words(spec: Path, play: int) -> list[str]:
@@ -88,9 +129,16 @@ def _keep(spec: Path, play: int) -> None:
             return
         if not warned:
             print("null", flush=True)
-            select.select([running], [], [])
+            try:
+                while not select.select([running], [], [], 1)[0]:
+                    platform.lock.require()
+            except PlanError:
+                os.execv(sys.executable, [sys.executable, *_words(spec, play), _LOST])  # noqa: S606 - this module again
         platform.lock.release()
 
 
 if __name__ == "__main__":
-    _keep(Path(sys.argv[1]), int(sys.argv[2]))
+    if sys.argv[3:] == [_LOST]:
+        select.select([os.pidfd_open(int(sys.argv[2]))], [], [])
+    else:
+        _keep(Path(sys.argv[1]), int(sys.argv[2]))

@@ -51,7 +51,9 @@ class PyinfraLock:
         return ()
 
     def require(self) -> None:
-        """Does nothing: the host keeps the lock as long as this run is connected."""
+        """See `ports.Lock.require`."""
+        if self._held is not None:
+            self._held.require()
 
     def release(self) -> None:
         """See `ports.Lock.release`."""

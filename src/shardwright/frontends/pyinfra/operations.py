@@ -40,7 +40,7 @@ def lock() -> Commands:
     run, result = _of(state, host)
     if not state.is_executing or host is not first_host(state, run):
         return
-    run.lock = PyinfraLock(state, run)
+    run.lock = run.session.lock = PyinfraLock(state, run)
     try:
         warned = run.lock.take()
     except ShardwrightError as error:

@@ -131,6 +131,7 @@ class Run:
             self.started,
             admitted=self.rebuild.steps if self.rebuild else (),
             found=self.rebuild.findings if self.rebuild else (),
+            lock=self.lock,
         )
 
     def _pods(self) -> tuple[Environment, Platform]:

@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import os
+
 from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import STAGES, Acting, hosts
 
 
@@ -31,4 +33,5 @@ class ActionModule(Acting):
             check=self._task.check_mode,
             diff=self._task.diff,
             apt_lock_wait=given["apt_lock_wait"],
+            play=os.getppid(),
         )

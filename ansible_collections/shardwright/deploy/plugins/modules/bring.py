@@ -18,7 +18,9 @@ options:
     description: Result of M(shardwright.deploy.look) in this play. It saves a connection to hosts that need no change.
     type: dict
   settled:
-    description: Also write C(appendonly) into the configuration files. Use it only after M(shardwright.deploy.form).
+    description:
+      - Also write C(appendonly) into the configuration files. Use it only after M(shardwright.deploy.form).
+      - It needs O(looked). Without that, it changes nothing.
     type: bool
     default: false
   apt_lock_wait:

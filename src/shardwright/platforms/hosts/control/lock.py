@@ -2,7 +2,8 @@
 
 It is a `flock` on the first host of the spec. A process there holds it as long as its connection to this run is open.
 When this run ends, even by SIGKILL, the connection closes and the lock is free. If the network fails without closing
-the connection, the missing heartbeat frees the lock.
+the connection, the missing heartbeat frees the lock. The host answers each heartbeat, so a run notices that it has lost
+the lock, and stops before its next step.
 
 The lock file names its owner, so that a rejected run can say which run is active. Deploys and `shardwright apply` take
 the same lock: a deploy through pyinfra's connection, `apply` through its own.
@@ -14,6 +15,7 @@ import os
 import socket
 import subprocess
 import threading
+import time
 from contextlib import suppress
 from typing import Protocol
 
@@ -47,7 +49,7 @@ until flock -n 9; do
 done
 printf '%s\n' "$2" >"$lock"
 echo held
-while [ -n "$(timeout "$4" dd bs=1 count=1 2>/dev/null)" ]; do :; done
+while [ -n "$(timeout "$4" dd bs=1 count=1 2>/dev/null)" ]; do printf .; done
 : >"$lock"
 """
 _AS_ROOT = r"""
@@ -90,6 +92,8 @@ class HeldLock:
         """Send `program` (from `lock_program`) through `stream` to `bootstrap.COMMAND`, which runs at its other end."""
         self._stream, self._process = stream, process
         self._over = threading.Event()
+        self._answered = time.monotonic()
+        """Send time of the last answered heartbeat."""
         self.noise = ""
         stream.settimeout(ANSWER_SECONDS)
         with suppress(OSError):  # then `answer` finds no answer
@@ -115,16 +119,28 @@ class HeldLock:
 
     def start_heartbeat(self) -> None:
         """Start to send the heartbeat that keeps the lock."""
+        self._answered = time.monotonic()
+        self._stream.settimeout(SILENCE_SECONDS)
         threading.Thread(target=self._heart, name="lock", daemon=True).start()
 
     def _heart(self) -> None:
-        try:
-            while True:
+        with suppress(OSError):
+            while not self._is_lost():
+                sent = time.monotonic()
                 self._stream.sendall(b".")
-                if self._over.wait(HEARTBEAT_SECONDS):
-                    return
-        except OSError:
-            return
+                if not self._stream.recv(1):
+                    break
+                self._answered = sent
+                self._over.wait(HEARTBEAT_SECONDS)
+        self._over.set()
+
+    def _is_lost(self) -> bool:
+        return self._over.is_set() or time.monotonic() - self._answered > SILENCE_SECONDS
+
+    def require(self) -> None:
+        """See `ports.Lock.require`."""
+        if self._is_lost():
+            raise lock_lost()
 
     def release(self) -> None:
         """Release the lock."""
@@ -155,13 +171,24 @@ class FirstHostLock:
         return warned
 
     def require(self) -> None:
-        """Does nothing: the host holds the lock as long as its connection to this run is open."""
+        """See `ports.Lock.require`."""
+        if self._held is not None:
+            self._held.require()
 
     def release(self) -> None:
         """See `ports.Lock.release`."""
         if self._held is not None:
             self._held.release()
             self._held = None
+
+
+def lock_lost() -> PlanError:
+    """The error of a run that no longer holds the lock."""
+    return PlanError(
+        "lock-lost",
+        f"this run has lost the cluster's lock: its connection has closed, or was silent for {SILENCE_SECONDS} s",
+        hint="run the same command again: it continues from here, unless another run has the lock",
+    )
 
 
 def lock_owner() -> str:
