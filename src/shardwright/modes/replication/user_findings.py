@@ -36,7 +36,7 @@ def user_findings(
     yield from _refused(shards, told, unlike)
     yield from _differing(told)
     named = {DEFAULT, *(user.name for user in security.users)}
-    yield from _administrators(told, named)
+    yield from administrators(told, named)
     yield from _further(told, named)
 
 
@@ -88,8 +88,8 @@ def _compared(user: User | None) -> object:
     return user.open, user.hashes, grants(user.rules)
 
 
-def _administrators(told: Told, named: Collection[str]) -> Iterator[Finding]:
-    """Users with all rights that `cluster.yml` does not name."""
+def administrators(told: Told, named: Collection[str], noun: str = "node") -> Iterator[Finding]:
+    """Users with all rights that `cluster.yml` does not name. `noun` says what the seats of `told` are."""
     places: dict[tuple[str, bool], list[str]] = {}
     for seat, accounts in told.items():
         for user in accounts.users.values():
@@ -97,9 +97,9 @@ def _administrators(told: Told, named: Collection[str]) -> Iterator[Finding]:
                 places.setdefault((user.name, user.open), []).append(seat.name)
     for (name, is_open), where in sorted(places.items()):
         does = "may run every command" + (" and needs no password" if is_open else "")
-        message = f"the user {name} {does} on {len(where)} of {len(told)} nodes, and cluster.yml does not name it"
+        message = f"the user {name} {does} on {len(where)} of {len(told)} {noun}s, and cluster.yml does not name it"
         severity, code = (Severity.ERROR, "user-open") if is_open else (Severity.WARNING, "user-unnamed")
-        yield Finding(code, severity, name, message, f"if nobody needs it: ACL DELUSER {name} on every node")
+        yield Finding(code, severity, name, message, f"if nobody needs it: ACL DELUSER {name} on every {noun}")
 
 
 def _further(told: Told, named: Collection[str]) -> Iterator[Finding]:

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.model.auth_state import DEFAULT
 from shardwright.model.report import Finding, Severity
-from shardwright.modes.replication.control.password_rotation import Rotation
+from shardwright.model.wire import Silence
+from shardwright.modes.replication.control.password_rotation import TIMEOUT, Rotation
 from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.replication.password_findings import standing_findings
-from shardwright.modes.replication.user_findings import exposed, user_findings
+from shardwright.modes.replication.user_findings import Told, administrators, exposed, user_findings
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
+from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.accounts import Accounts, users_of
+from shardwright.spec.model import Security
 
 
 def check_passwords(topology: Topology, state: State, context: RunContext) -> Iterator[Finding]:
@@ -20,11 +25,37 @@ def check_passwords(topology: Topology, state: State, context: RunContext) -> It
     told, rotation = read_users(context.transport, state.servers), context.rotation
     unlike = with_other_password(told, context.security.replication)
     yield from user_findings([topology.nodes], told, context.security, unlike=unlike)
+    yield from _failover_rights(told, context.security)
     if not context.security.closed:
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
     elif rotation is not None:
         yield from old_password_findings((*state.servers, *state.sentinels), rotation)
         yield from _logins(topology, state, rotation)
+        yield from _sentinel_administrators(state, context)
+
+
+def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
+    """Servers that would refuse the commands of a failover. Sentinels find that out only when they need them."""
+    login = sentinel_login(security)
+    name = (login.user if login is not None else "") or DEFAULT
+    for seat, accounts in told.items():
+        if name in accounts.users and not accounts.users[name].promotes:
+            text = (
+                f"Sentinels can't change the role of {seat}: their user {name} may not run the commands of a failover"
+            )
+            hint = f"run there: ACL SETUSER {name} on +multi +exec +slaveof +replicaof +config|rewrite +client|kill"
+            yield Finding("failover-denied", Severity.ERROR, seat.name, text, hint)
+
+
+def _sentinel_administrators(state: State, context: RunContext) -> Iterator[Finding]:
+    """Whoever administers a Sentinel can send all clients to another server."""
+    answers = context.transport.ask(dict.fromkeys(state.sentinels, (("ACL", "LIST"),)), timeout=TIMEOUT)
+    told = {
+        seat: Accounts(users_of(line for line in answer[0] if isinstance(line, bytes)))
+        for seat, answer in answers.items()
+        if not isinstance(answer, Silence) and isinstance(answer[0], list)
+    }
+    return administrators(told, {DEFAULT, *(user.name for user in context.security.users)}, "Sentinel")
 
 
 def _logins(topology: Topology, state: State, rotation: Rotation) -> Iterator[Finding]:
