@@ -40,9 +40,8 @@ def lock() -> Commands:
     run, result = _of(state, host)
     if not state.is_executing or host is not first_host(state, run):
         return
-    run.lock = run.session.lock = PyinfraLock(state, run)
     try:
-        warned = run.lock.take()
+        warned = run.take_lock(PyinfraLock(state, run))
     except ShardwrightError as error:
         yield _failed(result, error)
         return

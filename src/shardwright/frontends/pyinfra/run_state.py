@@ -26,6 +26,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra.shell import PyinfraShell
 from shardwright.frontends.pyinfra.tunnels import through_ssh
 from shardwright.model.drill import DrillKind, DrillTarget
+from shardwright.model.report import Finding
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
 from shardwright.platforms.hosts.control.bus_prober import ShellProber
@@ -112,6 +113,13 @@ class Run:
         self.environment = environment
         for name in ("access", "session"):
             vars(self).pop(name, None)
+
+    def take_lock(self, lock: Lock) -> tuple[Finding, ...]:
+        """Takes the cluster's lock for this run and its sessions. See `ports.Lock.take`."""
+        self.lock = lock
+        if "session" in vars(self):  # don't create it here: that can fail, and the look reports such errors
+            self.session.lock = lock
+        return lock.take()
 
     @cached_property
     def access(self) -> HostAccess:
