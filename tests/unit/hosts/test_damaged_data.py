@@ -91,3 +91,22 @@ def test_the_file_and_the_servers_words_are_told_and_never_to_repair_in_place(sh
 def test_other_words_are_left_to_others(sh: Path, log: str) -> None:
     done = judged(sh, log)
     assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_the_damage_is_named_although_systemd_is_already_trying_again(sh: Path, tmp_path: Path) -> None:
+    """Loading much data takes long, and systemd restarts at once: the unit is never seen as failed."""
+    (tmp_path / "journal").write_text(
+        f"{START}{BASE}u@7000.service: Scheduled restart job, restart counter is at 1.\n{START}"
+    )
+    stand_ins = f"""
+        systemctl() {{ printf 'NRestarts=1\\nActiveState=activating\\nSubState=start\\n'; }}
+        journalctl() {{ cat {tmp_path}/journal; }}
+    """
+    text = "\n".join(
+        [script_text("reason.sh"), script_text("services.sh"), stand_ins, "await_systemd 0 /data/% u@7000=1B58"]
+    )
+    environ = {"PATH": f"{sh}:/usr/bin:/bin"}
+    done = subprocess.run(
+        [str(sh / "sh"), "-c", text], env=environ, capture_output=True, text=True, timeout=30, check=False
+    )
+    assert done.stderr.startswith(f"[data-damaged] the server can't read its data in /data/7000: {REASONS[BASE]}")

@@ -1,5 +1,8 @@
 # shellcheck shell=sh
-reason() { # <unit>: its last words, without those lines in which the server repeats its configuration
-  journalctl -u "$1" -n 30 -o cat --no-pager 2>/dev/null | grep -v '^>>>' |
-    grep -E 'shardwright-guard:|[#*] |rror|denied|refused|FATAL' | tail -n 2
+last_words() { # of a log on stdin, without those lines in which the server repeats its configuration
+  tail -n 30 | grep -v '^>>>' | grep -E 'shardwright-guard:|[#*] |rror|denied|refused|FATAL' | tail -n 2
+}
+
+reason() { # <unit>: its last words
+  journalctl -u "$1" -n 30 -o cat --no-pager 2>/dev/null | last_words
 }

@@ -46,6 +46,18 @@ start_systemd() { # <seconds> <data directory with %> <unit>=<port in hexadecima
   await_systemd "$end" "$data" "$@"
 }
 
+failed_start() { # <unit>: its journal up to the end of a start that failed; fails if none has since `reset-failed`
+  case $(systemctl show -p ActiveState,SubState,NRestarts "$1" | tr '\n' ' ') in
+    *ActiveState=failed* | *SubState=auto-restart*) next_start='' ;;
+    *NRestarts=[1-9]*) next_start='Scheduled restart job' ;; # systemd is already trying again
+    *) return 1 ;;
+  esac
+  journalctl -u "$1" -n 9999 -o cat --no-pager 2>/dev/null | awk -v mark="$next_start" '
+    { line[NR] = $0 }
+    mark != "" && index($0, mark) { last = NR }
+    END { for (n = 1; n <= (last ? last : NR); n++) print line[n] }'
+}
+
 await_systemd() { # <end, as of seconds> <data directory with %> <unit>=<port in hexadecimal>...
   end=$1 data=$2
   shift 2
@@ -53,14 +65,12 @@ await_systemd() { # <end, as of seconds> <data directory with %> <unit>=<port in
     unit=${pair%=*}
     number=${unit##*@}
     until [ "$(systemctl show -p ActiveState --value "$unit")" = active ] && listening "${pair##*=}"; do
-      case $(systemctl show -p ActiveState,SubState "$unit" | tr '\n' ' ') in
-        *ActiveState=failed* | *SubState=auto-restart*)
-          why=$(reason "$unit" | tr '\n' ' ')
-          case $why in *'shardwright-guard: ['*) printf '%s\n' "${why##*shardwright-guard: }" >&2; return 1 ;; esac
-          journalctl -u "$unit" -n 9999 -o cat --no-pager 2>/dev/null | damaged "${data%%%*}${number%.service}${data#*%}" || return 1
-          refuse start-failed "$unit ended at once: ${why:-no words in its journal}" "journalctl -u $unit"
-          ;;
-      esac
+      if log=$(failed_start "$unit"); then
+        why=$(printf '%s\n' "$log" | last_words | tr '\n' ' ')
+        case $why in *'shardwright-guard: ['*) printf '%s\n' "${why##*shardwright-guard: }" >&2; return 1 ;; esac
+        printf '%s\n' "$log" | damaged "${data%%%*}${number%.service}${data#*%}" || return 1
+        refuse start-failed "$unit ended at once: ${why:-no words in its journal}" "journalctl -u $unit"
+      fi
       if [ "$(seconds)" -ge "$end" ]; then
         listening "${pair##*=}" && break # it loads its data, which takes as long as it takes
         why=$(reason "$unit" | tail -n 1)
