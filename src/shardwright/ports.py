@@ -175,6 +175,14 @@ class Upload(Protocol):
         ...
 
 
+RequireLock = Callable[[], None]
+"""The `Lock.require` of a run. Whatever changes a host or a server calls it first."""
+
+
+def no_lock() -> None:
+    """The `RequireLock` of a run that has taken no lock: there is none to lose."""
+
+
 class Lock(Protocol):
     """Prevents two runs from changing one cluster at the same time."""
 
@@ -190,7 +198,7 @@ class Lock(Protocol):
         ...
 
     def require(self) -> None:
-        """Check that this run has not lost the lock. Called before each phase, and before a host is changed.
+        """Check that this run has not lost the lock.
 
         Raises:
             PlanError: ``lock-lost``.

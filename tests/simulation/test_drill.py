@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from tests.kit.accounting import FakeClient
 from tests.kit.fake_cluster.cluster import FakeCluster
+from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.simulations import CALM, judge
 from tests.kit.strategies import Network
 from tests.simulation.test_running_cluster import THREE, quick, running
@@ -132,6 +133,16 @@ def test_a_partial_fault_is_repaired_and_the_keys_expire() -> None:
     assert fault.log == ["strike", "lift"]
     assert load.over
     assert all(server.running for server in cluster.servers)
+
+
+def test_a_drill_that_has_lost_its_lock_breaks_nothing() -> None:
+    cluster = running()
+    fault, load, lock = FakeFault(cluster), FakeLoad(cluster), FakeLock(cluster, "ann")
+    cluster.locked_by = "bob"
+    wish = Drill(DrillKind.PROCESS, "", fault, load, lambda _members: FakeClient(cluster), 0.01, "run")
+    with pytest.raises(PlanError, match="lock-lost"):
+        drill(quick(THREE), RunContext(cluster.transport(), cluster.clock, require_lock=lock.require), wish)
+    assert (fault.log, load.over) == ([], True)
 
 
 def test_a_drill_does_not_start_on_an_unhealthy_cluster() -> None:

@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 from tests.kit.fake_cluster.admin import digest, login
 from tests.kit.fake_cluster.cluster import FakeCluster
+from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
 from tests.kit.simulations import judge, servers_for
@@ -329,3 +330,13 @@ def test_where_files_of_some_hosts_stay_the_old_password_does_too() -> None:
     proof = form_and_verify(cluster_topology(cluster), used, canary=False)
     assert codes(proof) == {"password-retired": "error", "password-files": "warning"}
     assert all({digest(OLD), digest(NEW)} == set(s.passwords) for s in cluster.servers)
+
+
+def test_a_run_that_has_lost_its_lock_changes_no_password() -> None:
+    cluster = formed()
+    cluster.locked_by = "bob"
+    transport = cluster.transport(BOTH.password)
+    rotation = Rotation(BOTH, transport, transport.logging_in_with, require_lock=FakeLock(cluster, "ann").require)
+    with pytest.raises(PlanError, match="lock-lost"):
+        rotation.admit(THREE.nodes)
+    assert {frozenset(server.passwords) for server in cluster.servers} == {frozenset({digest(OLD)})}

@@ -337,7 +337,7 @@ def test_a_run_ends_before_its_next_phase_once_another_run_has_the_lock() -> Non
         cluster.locked_by = "bob"
 
     with pytest.raises(PlanError, match="bob") as ended:
-        converge(THREE, RunContext(cluster.transport(), cluster.clock, lock=lock, progress=lose_it))
+        converge(THREE, RunContext(cluster.transport(), cluster.clock, require_lock=lock.require, progress=lose_it))
     assert ended.value.code == "lock-lost"
     assert len({event.phase for event in told}) == 1
     assert not any(server.peers for server in cluster.servers), "the second phase introduces them"

@@ -64,8 +64,6 @@ def apply_changes(
     Raises:
         ShardwrightError: a change failed or is not allowed, or the run has lost the lock.
     """
-    if session.lock is not None:
-        session.lock.require()
     if any(isinstance(change.action, StartInstances) for change in found):
         # A disk may have been mounted since the first look.
         for error in access.missing_consents(inspection, session.options.allow):
@@ -74,4 +72,4 @@ def apply_changes(
     nodes_conf_copies.check_restores(
         inspection.spec, found, session.environment.servers, session.transport, session.options.allow
     )
-    access.carry_out(inspection, found, lock_wait=lock_wait)
+    access.carry_out(inspection, found, session.require_lock, lock_wait=lock_wait)

@@ -52,7 +52,7 @@ def remount(session: Session) -> tuple[str, ...]:
             _hand_over(session, access, hosts, dry=False)
             for host in hosts:
                 if changes := tuple(remount_changes(*host.blueprint_and_state)):
-                    access.carry_out(host, changes, lock_wait=0)
+                    access.carry_out(host, changes, session.require_lock, lock_wait=0)
             _give_up_lost_data(session, access, hosts)
     except ShardwrightError as error:
         session.fail(error)
@@ -86,4 +86,4 @@ def _give_up_lost_data(session: Session, access: HostAccess, hosts: Sequence[Hos
         raise refusal
     for host, found in lost:
         if found:
-            access.carry_out(host, tuple(found.values()), lock_wait=0)
+            access.carry_out(host, tuple(found.values()), session.require_lock, lock_wait=0)

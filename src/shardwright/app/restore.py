@@ -275,8 +275,7 @@ def loaded(
     """Provide a throw-away server with a snapshot whose values the cluster can read, and report the step."""
     context.progress(ProgressEvent(Moment.STARTED, str(_step(snapshot))))
     with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
-        if context.lock is not None:
-            context.lock.require()
+        context.require_lock()
         _require_readable(reader, writers[0])
         yield reader
     context.progress(ProgressEvent(Moment.FINISHED, str(_step(snapshot))))

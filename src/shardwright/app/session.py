@@ -37,7 +37,7 @@ from shardwright.modes.mode import Mode, RunResult
 from shardwright.modes.replication.control.password_rotation import Rotation
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.platform import Platform
-from shardwright.ports import Lock, Transport
+from shardwright.ports import RequireLock, Transport, no_lock
 from shardwright.report import files as report_files
 from shardwright.report import ledger
 
@@ -111,7 +111,7 @@ class Session:
         last_record: the record that was written last; None if there is none yet.
         warn: called with warnings that are not part of the result.
         wording: replaces options in the text of errors by those of the front end.
-        lock: the cluster's lock while this run holds it. A front end that takes the lock itself sets it.
+        require_lock: fails if the run has lost its lock. A front end that takes the lock itself sets it.
     """
 
     environment: Environment
@@ -128,7 +128,7 @@ class Session:
     last_record: RunRecord | None = None
     warn: Callable[[str], object] = _to_stderr
     wording: Wording = str
-    lock: Lock | None = None
+    require_lock: RequireLock = no_lock
     _failure: ShardwrightError | None = None
 
     def __post_init__(self) -> None:
@@ -209,6 +209,7 @@ class Session:
                 writes_files=platform.writes_files,
                 retires=not platform.left_out,
                 begun=bool(self.admitted or self.admitting),
+                require_lock=self.require_lock,
             )
         finally:
             main.close()
@@ -231,7 +232,7 @@ class Session:
                 self._tls_change(rotation.main),
                 self.options.bytes_per_second,
                 record=self.steps,
-                lock=self.lock,
+                require_lock=self.require_lock,
                 left_out=self.platform.left_out,
             )
 
@@ -269,11 +270,11 @@ class Session:
             yield ()
             return
         warned = lock.take()
-        self.lock = lock
+        self.require_lock = lock.require
         try:
             yield warned
         finally:
-            self.lock = None
+            self.require_lock = no_lock
             lock.release()
 
     def count(self, error: ShardwrightError) -> None:

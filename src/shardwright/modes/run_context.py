@@ -13,7 +13,7 @@ from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.replication.control.password_rotation import Rotation
-from shardwright.ports import BusProber, Clock, Lock, Supervisor, Transport
+from shardwright.ports import BusProber, Clock, RequireLock, Supervisor, Transport, no_lock
 from shardwright.spec.model import Security
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ class RunContext:
         closing: whether open servers get their first password in this run. Until then, no server is restarted: it would
             start with the password, and could not replicate from a server that has none yet.
         record: what the run has done to the servers.
-        lock: the lock that the run holds.
+        require_lock: fails if the run has lost its lock.
         left_out: hosts that the run does not change.
     """
 
@@ -59,7 +59,7 @@ class RunContext:
     bytes_per_second: float | None = None
     closing: bool = False
     record: PhaseRecord = field(default_factory=PhaseRecord)
-    lock: Lock | None = None
+    require_lock: RequireLock = no_lock
     left_out: Collection[str] = ()
 
     @property
@@ -89,6 +89,7 @@ class RunContext:
                 continue
             if reviewed is not None and any(str(step) not in reviewed for step in steps_of(change.forecast(seats))):
                 return
+            self.require_lock()
             try:
                 change.apply(seats, self.progress)
             finally:

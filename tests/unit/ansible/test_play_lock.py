@@ -19,9 +19,9 @@ def enter(command: str, stdin: bytes) -> tuple[int, str, str]:
     return done.returncode, done.stdout.decode(), done.stderr.decode()
 
 
-def is_lost(lock: play_lock.PlayLock) -> bool:
+def is_lost(spec: Path, play: int) -> bool:
     try:
-        lock.require()
+        play_lock.require(spec, play)
     except PlanError:
         return True
     return False
@@ -31,13 +31,12 @@ def test_a_play_that_has_lost_its_lock_changes_no_host(tmp_path: Path, monkeypat
     monkeypatch.setenv("SHARDWRIGHT_PASSWORD", "0123456789abcdef0123456789abcdef")
     spec = tmp_path / "cluster.yml"
     with claimed(tmp_path) as local, subprocess.Popen(["cat"], stdin=subprocess.PIPE) as play:
-        lock = play_lock.PlayLock(spec, play.pid)
         with play_lock.taken(spec, play.pid):
             pass
-        assert (play_lock.is_held(spec, play.pid), is_lost(lock)) == (True, False)
+        assert (play_lock.is_held(spec, play.pid), is_lost(spec, play.pid)) == (True, False)
 
         break_lock(local.name)
-        wait_for(lambda: is_lost(lock), "the play notices it")
+        wait_for(lambda: is_lost(spec, play.pid), "the play notices it")
         assert not play_lock.is_held(spec, play.pid)
         with pytest.raises(PlanError, match="lock-lost"):
             hosts.bring(str(spec), "here", enter, stages=["files"], play=play.pid)
@@ -45,5 +44,5 @@ def test_a_play_that_has_lost_its_lock_changes_no_host(tmp_path: Path, monkeypat
 
         with play_lock.taken(spec, play.pid):  # the next role
             pass
-        assert (play_lock.is_held(spec, play.pid), is_lost(lock)) == (True, False)
+        assert (play_lock.is_held(spec, play.pid), is_lost(spec, play.pid)) == (True, False)
     wait_for(lambda: not play_lock.is_held(spec, play.pid), "the holder ends with the play")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import io
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 
 from shardwright.app import deploy as deploying
@@ -71,7 +72,7 @@ def form(
     lock = not play_lock.is_held(loaded.path, play)
     with _session(loaded, Command.DEPLOY, hosts, options, say, lock=lock, creates_pods=True) as session:
         session.admitted = tuple(admitted)
-        session.lock = play_lock.PlayLock(loaded.path, play)  # replaced by the task's own lock, if it takes one
+        session.require_lock = partial(play_lock.require, loaded.path, play)  # unless the task takes the lock itself
         result = _shown(deploying.deploy(session), options.reports, say)
         written = on_kubernetes(loaded) and any(session.platform.changes())
         return result | {"changed": result["changed"] or written}
@@ -84,7 +85,9 @@ def verify(spec: str, *, hosts: HostResults, reports: str = "reports", say: Say 
         return _shown(verifying(session), options.reports, say)
 
 
-def admit(spec: str, *, hosts: HostResults, allow: Sequence[str] = (), check: bool = False, say: Say = str) -> Result:
+def admit(
+    spec: str, *, hosts: HostResults, allow: Sequence[str] = (), check: bool = False, play: int = 0, say: Say = str
+) -> Result:
     """Checks changed settings and makes running servers accept the new password, before files are written.
 
     The arguments are those of `form`.
@@ -93,6 +96,7 @@ def admit(spec: str, *, hosts: HostResults, allow: Sequence[str] = (), check: bo
     if check or not host_results.configs_change(hosts):
         return {"changed": False, "steps": []}
     with _session(loaded, Command.DEPLOY, hosts, Options(given), say) as session:
+        session.require_lock = partial(play_lock.require, loaded.path, play)
         steps = deploying.prepare_running_servers(session, host_results.running_seats(loaded.servers, hosts))
     return {"changed": bool(steps), "steps": list(steps)}
 

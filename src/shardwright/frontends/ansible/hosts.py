@@ -12,6 +12,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,8 +24,8 @@ from shardwright.app.hosts_over_ssh import hosts_platform
 from shardwright.app.run_options import read_consents
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError, merged
+from shardwright.frontends.ansible import play_lock
 from shardwright.frontends.ansible.host_results import seats_by_name
-from shardwright.frontends.ansible.play_lock import PlayLock
 from shardwright.frontends.ansible.remote_script import Remote, Run
 from shardwright.frontends.ansible.results import Result
 from shardwright.model.run import Command, Verdict
@@ -55,7 +56,7 @@ class _Task:
         self.inspection = HostInspection(host_of(loaded, host))
         self.access = HostAccess(loaded.spec, loaded.blueprints, Remote(run))
         self._options = Options(tuple(allow))
-        self._lock = PlayLock(loaded.path, play)
+        self._require_lock = partial(play_lock.require, loaded.path, play)
 
     def look(self, *, needs_consent: bool) -> None:
         """Inspects the host. See `inspect_host`.
@@ -87,7 +88,7 @@ class _Task:
     @contextmanager
     def _session(self) -> Iterator[Session]:
         with hosts_platform(self.environment) as platform:
-            yield Session(self.environment, platform, Command.DEPLOY, self._options, lock=self._lock)
+            yield Session(self.environment, platform, Command.DEPLOY, self._options, require_lock=self._require_lock)
 
 
 def host_of(loaded: Environment, name: str) -> HostSpec:
@@ -210,6 +211,7 @@ def keep(
     *,
     formed: Mapping[str, Any],
     looked: Mapping[str, Any] | None = None,
+    play: int = 0,
 ) -> Result:
     """Updates the copies of nodes.conf on a host, if the cluster has changed or the copies are outdated.
 
@@ -221,6 +223,7 @@ def keep(
         run: runs commands on the host.
         formed: result of `cluster.form` in this play; without a list of nodes in it, nothing is copied.
         looked: result of `look`. If all copies were current and the cluster did not change, the host is not contacted.
+        play: process ID of the play, which may hold the cluster's lock.
 
     Raises:
         ShardwrightError: the host can't be inspected, or copying failed.
@@ -231,7 +234,7 @@ def keep(
     if not stale and not (whole and (not looked or looked.get("unused"))):
         return {"changed": False, "host": host, "done": []}
     loaded = environment.load(Path(spec).resolve())
-    task = _Task(loaded, host, run)
+    task = _Task(loaded, host, run, play=play)
     task.look(needs_consent=False)
     known = seats_by_name(loaded.servers)
     who = {known[name]: str(node) for name, node in ids.items() if name in known}

@@ -14,37 +14,15 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from pathlib import Path
 
 from shardwright.app import environment
 from shardwright.app.hosts_over_ssh import hosts_platform
 from shardwright.errors import PlanError, ShardwrightError
-from shardwright.model.report import Finding
 from shardwright.platforms.hosts.control.lock import lock_lost
 
 _ANSWER_SECONDS = 60
 _LOST = "lost"
-
-
-@dataclass(frozen=True, slots=True)
-class PlayLock:
-    """`ports.Lock` for the tasks after `taken`. `spec` is the resolved path of cluster.yml, `play` the play's process ID."""
-
-    spec: Path
-    play: int
-
-    def take(self) -> tuple[Finding, ...]:
-        """Does nothing: an earlier task has taken the lock."""
-        return ()
-
-    def require(self) -> None:
-        """See `ports.Lock.require`."""
-        if _find([*_words(self.spec, self.play), _LOST]):
-            raise lock_lost()
-
-    def release(self) -> None:
-        """Does nothing: the lock is held until the play ends."""
 
 
 @contextmanager
@@ -88,6 +66,12 @@ def _await_answer(holder: subprocess.Popen[bytes]) -> None:
 def is_held(spec: Path, play: int) -> bool:
     """Whether this play holds the lock of the cluster."""
     return _find(_words(spec, play)) is not None
+
+
+def require(spec: Path, play: int) -> None:
+    """`ports.RequireLock` for the tasks after `taken`."""
+    if _find([*_words(spec, play), _LOST]):
+        raise lock_lost()
 
 
 def forget_loss(spec: Path, play: int) -> None:

@@ -16,7 +16,7 @@ from typing import Protocol
 from shardwright.errors import ObservationError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts import bootstrap
-from shardwright.platforms.hosts.login_errors import login_error
+from shardwright.platforms.hosts.login_errors import login_error, quoted
 from shardwright.platforms.hosts.script_errors import require_run, subject, sudo_rule
 from shardwright.spec.model import HostSpec
 
@@ -89,7 +89,7 @@ def _limit(seconds: float) -> Iterator[None]:
 def refused(host: HostSpec, words: str) -> ObservationError:
     """The error for a host that can't be reached or refuses the login, from the message of ssh or Ansible."""
     if "sudo password" in words:
-        user, said = host.ssh.user or "the user", " ".join(words.split())[-400:]
+        user, said = host.ssh.user or "the user", quoted(words)
         hint = f"give --ask-become-pass, or {sudo_rule(host.ssh.user or 'USER', said)}"
         text = f"{subject(host)}: {user} may not use sudo without a password ({said})"
         return ObservationError("sudo-refused", text, hint=hint)

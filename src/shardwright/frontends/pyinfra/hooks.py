@@ -171,5 +171,5 @@ class _Connecting(BaseStateCallback):
 def _connect_error(host: HostSpec, error: Exception) -> ShardwrightError:
     cause = error.__context__
     if isinstance(cause, BadHostKeyException):
-        return host_key_changed(host, f"is {cause.key.fingerprint}, but it is {cause.expected_key.fingerprint}")
+        return host_key_changed(host, found=cause.key.fingerprint, known=cause.expected_key.fingerprint)
     return login_error(host, str(error))

@@ -40,8 +40,9 @@ def lock() -> Commands:
     run, result = _of(state, host)
     if not state.is_executing or host is not first_host(state, run):
         return
+    run.lock = PyinfraLock(state, run)
     try:
-        warned = run.take_lock(PyinfraLock(state, run))
+        warned = run.lock.take()
     except ShardwrightError as error:
         yield _failed(result, error)
         return

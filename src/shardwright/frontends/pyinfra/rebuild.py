@@ -49,7 +49,7 @@ def fill() -> Commands:
         if not run.hosts:
             fill_pods(run.rebuild, run.options, run.session.progress)
         elif not run.rebuild.complete:
-            files = SeedFiles(run.access, [*run.hosts.values()], PyinfraShell(state).upload)
+            files = SeedFiles(run.access, [*run.hosts.values()], PyinfraShell(state).upload, run.require_lock)
             rebuilding.fill(run.session, run.rebuild, files)
         run.use(run.rebuild.opening)
     except ShardwrightError as error:

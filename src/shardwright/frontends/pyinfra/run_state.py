@@ -26,7 +26,6 @@ from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra.shell import PyinfraShell
 from shardwright.frontends.pyinfra.tunnels import through_ssh
 from shardwright.model.drill import DrillKind, DrillTarget
-from shardwright.model.report import Finding
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
 from shardwright.platforms.hosts.control.bus_prober import ShellProber
@@ -114,12 +113,10 @@ class Run:
         for name in ("access", "session"):
             vars(self).pop(name, None)
 
-    def take_lock(self, lock: Lock) -> tuple[Finding, ...]:
-        """Takes the cluster's lock for this run and its sessions. See `ports.Lock.take`."""
-        self.lock = lock
-        if "session" in vars(self):  # don't create it here: that can fail, and the look reports such errors
-            self.session.lock = lock
-        return lock.take()
+    def require_lock(self) -> None:
+        """See `ports.RequireLock`."""
+        if self.lock is not None:
+            self.lock.require()
 
     @cached_property
     def access(self) -> HostAccess:
@@ -139,7 +136,7 @@ class Run:
             self.started,
             admitted=self.rebuild.steps if self.rebuild else (),
             found=self.rebuild.findings if self.rebuild else (),
-            lock=self.lock,
+            require_lock=self.require_lock,
         )
 
     def _pods(self) -> tuple[Environment, Platform]:

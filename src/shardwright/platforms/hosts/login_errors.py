@@ -24,9 +24,9 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
         words: the message of the ssh client.
         login: where the user has named the ssh user and key.
     """
-    said, key = " ".join(words.split())[-_SHOWN:], host.ssh.key
+    said, key = quoted(words), host.ssh.key
     if _CHANGED.search(words):
-        return host_key_changed(host, "is not the one")
+        return host_key_changed(host)
     if unknown := _UNKNOWN.search(words):
         known_hosts = _known_hosts(host)
         return ObservationError(
@@ -47,11 +47,17 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
     return ObservationError("ssh-refused", f"{subject(host)}: {said}", hint=check)
 
 
-def host_key_changed(host: HostSpec, found: str) -> ObservationError:
-    """The error for a host with another key than the known one. `found` stands between "key" and "in known_hosts"."""
+def quoted(words: str) -> str:
+    """The end of an ssh client's message, on one line."""
+    return " ".join(words.split())[-_SHOWN:]
+
+
+def host_key_changed(host: HostSpec, *, found: str = "", known: str = "") -> ObservationError:
+    """The error for a host with another key than the known one. `found` and `known` are their fingerprints, if any."""
+    keys = f" (found {found}, expected {known})" if found else ""
     return ObservationError(
         "host-key-changed",
-        f"{subject(host)}: its ssh host key {found} in {_known_hosts(host)}",
+        f"{subject(host)}: its ssh host key is not the one in {_known_hosts(host)}{keys}",
         hint="find out why: the host was reinstalled, or another machine pretends to be it; only then replace its key there",
     )
 

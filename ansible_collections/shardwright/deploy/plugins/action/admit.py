@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import os
+
 from ansible.utils.display import Display
 from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import Acting, cluster
 
@@ -22,5 +24,6 @@ class ActionModule(Acting):
             hosts=self.of_hosts(given, task_vars),
             allow=given["allow"],
             check=self._task.check_mode,
+            play=os.getppid(),
             say=Display().display,
         )

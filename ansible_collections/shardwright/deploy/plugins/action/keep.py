@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import os
+
 from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import Acting, hosts
 
 
@@ -20,4 +22,6 @@ class ActionModule(Acting):
 
     def act(self, given, task_vars):
         name = self.name_of(given, task_vars)
-        return hosts.keep(given["spec"], name, self.enter, formed=given["formed"], looked=given["looked"])
+        return hosts.keep(
+            given["spec"], name, self.enter, formed=given["formed"], looked=given["looked"], play=os.getppid()
+        )

@@ -48,7 +48,9 @@ class PhaseRunner:
 
         Raises:
             ApplyError: a server refused a step, or the end condition was not met in time.
+            PlanError: ``lock-lost``.
         """
+        self.context.require_lock()
         self._tell(phase, Moment.STARTED, count(len(phase.steps), "step") if phase.steps else "")
         sending = PhaseSender(phase, before, self.context)
         if changed := self._restart(phase, before, sending):

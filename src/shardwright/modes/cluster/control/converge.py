@@ -134,8 +134,6 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
         require_consent(made, context.allowed)
         if made.empty:
             return
-        if context.lock is not None:
-            context.lock.require()
         phase = made.phases[0]
         after = runner.carry_out(phase, outcome.state, last=failures == TRIES - 1)
         if after is None and phase.until in (Until.MOVED, Until.CLOSED):

@@ -63,6 +63,7 @@ def _plan(topology: Topology, state: ClusterState, leaving: Collection[Seat]) ->
 
 
 def _carry_out(phase: Phase, topology: Topology, before: ClusterState, context: RunContext) -> None:
+    context.require_lock()
     clock, sender = context.clock, PhaseSender(phase, before, context)
     elections = Elections(phase, before, context.transport, clock, context.progress)
     context.progress(ProgressEvent(Moment.STARTED, phase.name, "; ".join(map(str, phase.steps))))

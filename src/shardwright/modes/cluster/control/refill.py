@@ -102,8 +102,6 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
     runner = PhaseRunner(made.topology, context, RestartNeeds())
 
     def look() -> ClusterState:
-        if context.lock is not None:
-            context.lock.require()
         state = await_views(made.topology, context)
         refuse_unsafe_state(made.topology, state)  # a lost owner may come back meanwhile
         if more := give_up_lost_shards_phase(state)[2].uncovered - made.unowned:
@@ -117,6 +115,7 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
         return
     for phase in made.before:  # as a last try, a phase is done or fails; only an epoch that comes too late is skipped
         runner.carry_out(phase, look(), last=True)
+    context.require_lock()
     context.record.extend([made.restore])
     write()
     settings, slots = made.after

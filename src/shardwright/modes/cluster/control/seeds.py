@@ -53,8 +53,6 @@ def is_new(view: NodeView) -> bool:
 
 def await_all(topology: Topology, context: RunContext) -> ClusterState:
     """Like `await_views`, but raises ``nodes-silent`` unless all nodes answer."""
-    if context.lock is not None:
-        context.lock.require()
     state = await_views(topology, context)
     if not state.nodes.keys() >= set(topology.nodes):
         refuse_unsafe_state(topology, state)

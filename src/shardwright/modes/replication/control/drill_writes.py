@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Protocol
 
 from shardwright.model.drill import DrillTarget, ShardWrites
 from shardwright.model.progress import Moment, ProgressEvent
@@ -14,7 +15,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.control.write_accounting import Writer
-from shardwright.ports import Clock, Fault, Load, Transport
+from shardwright.ports import Clock, Fault, Load, RequireLock, Transport
 
 PREFIX = "shardwright:drill:"
 TTL = 3600
@@ -23,6 +24,16 @@ CALL_SECONDS = 0.25
 """Timeout of one call of a writer. While it waits for a silent primary, it does not notice a new one."""
 WARM_UP = 2.0
 """Seconds of undisturbed writes, before the fault and at the end."""
+
+
+class DrillContext(WaitContext, Protocol):
+    """What a drill needs from a run."""
+
+    @property
+    def require_lock(self) -> RequireLock:
+        """Fails if the run has lost its lock."""
+
+
 STEADY = 2.0
 """All shards must accept writes for this many seconds to count as recovered."""
 FLOWING = 0.5
@@ -54,7 +65,7 @@ def break_and_repair(
     fault: Fault,
     writers: Mapping[str, Writer],
     load: Load,
-    context: WaitContext,
+    context: DrillContext,
     limit: float,
     await_whole: Callable[[], str],
 ) -> Recovery:
@@ -65,7 +76,7 @@ def break_and_repair(
         fault: causes and repairs the fault.
         writers: by shard. They have stopped when this returns.
         load: runs the writers.
-        context: clock and progress.
+        context: clock, progress and lock.
         limit: longest time in seconds that the fault lasts.
         await_whole: waits until everything is healthy, and returns what is still wrong after its own limit.
     """
@@ -73,6 +84,7 @@ def break_and_repair(
     load.start([write_and_read(writer, clock) for writer in writers.values()])
     try:
         clock.sleep(WARM_UP)
+        context.require_lock()
         context.progress(ProgressEvent(Moment.STARTED, "drill", f"lose {target}"))
         struck = clock.now()
         try:

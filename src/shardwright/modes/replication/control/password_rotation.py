@@ -29,7 +29,7 @@ from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePa
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.replication.password_phases import admit_phase, limit_phase, retire_phase, set_phases, use_phase
-from shardwright.ports import Answer, Command, Reply, ReplyError, Transport
+from shardwright.ports import Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
 from shardwright.server.error_replies import lacks_right
 from shardwright.server.logins import (
     ASKED,
@@ -60,6 +60,8 @@ class Survey:
     standings: Mapping[Seat, AuthState]
     entered: Mapping[Seat, Login | None]
     silences: Mapping[Seat, Silence]
+    replies: Mapping[Seat, Sequence[Reply]] = field(repr=False)
+    """What `standings` were read from. They contain passwords."""
 
     @property
     def refusing(self) -> tuple[Seat, ...]:
@@ -88,6 +90,7 @@ class Rotation:
         writes_files: whether the same run updates the servers' files. If not, a restart brings the old passwords back.
         retires: whether old passwords may be removed at the end.
         begun: whether the same run changed passwords before.
+        require_lock: fails if the run has lost its lock.
     """
 
     security: Security
@@ -96,6 +99,7 @@ class Rotation:
     writes_files: bool = True
     retires: bool = True
     begun: bool = False
+    require_lock: RequireLock = no_lock
     done: list[Phase] = field(default_factory=list)
 
     @property
@@ -119,22 +123,24 @@ class Rotation:
         standings: dict[Seat, AuthState] = {}
         entered: dict[Seat, Login | None] = {}
         silences: dict[Seat, Silence] = {}
+        replies: dict[Seat, Sequence[Reply]] = {}
         for login in self._logins():
             known = login == self.security.login and not anew
             asked = dict.fromkeys(left, questions)
             answers = self.main.ask(asked, timeout=TIMEOUT) if known else self.ask_as(login, asked)
             for seat, answer in answers.items():
+                said = [] if isinstance(answer, Silence) else answer
                 try:
-                    standings[seat] = read([] if isinstance(answer, Silence) else answer, self.security)
+                    standings[seat] = read(said, self.security)
                 except ObservationError as error:
                     reason = "unauthorised" if _may_not(answer) else "unreadable"
                     unread = Silence(seat, reason, error.message)
                     silences[seat] = answer if isinstance(answer, Silence) else unread
                     continue
-                entered[seat] = login
+                entered[seat], replies[seat] = login, said
                 silences.pop(seat, None)
             left = dict.fromkeys(e for e in left if e in silences and silences[e].reason == "unauthorised")
-        return Survey(standings, entered, silences)
+        return Survey(standings, entered, silences, replies)
 
     def _logins(self) -> tuple[Login | None, ...]:
         """All logins to try. If the default user may have no password yet, the last one is None: no login at all."""
@@ -257,6 +263,7 @@ class Rotation:
         phase = make(found.standings)
         if phase is None:
             return found
+        self.require_lock()
         progress(ProgressEvent(Moment.STARTED, phase.name, count(len(phase.steps), "step")))
         self.done.append(phase)
         refusals = self._send(phase, found)

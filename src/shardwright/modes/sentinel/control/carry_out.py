@@ -55,7 +55,9 @@ class PhaseRunner:
 
         Raises:
             ApplyError: ``step-refused``, ``restart-failed``, ``wait-timed-out``.
+            PlanError: ``lock-lost``.
         """
+        self.context.require_lock()
         self._tell(phase, Moment.STARTED, count(len(phase.steps), "step"))
         restarts = [step for step in phase.steps if isinstance(step, Restart)]
         doubtful = {step.node: step for step in restarts if step.after_rewrite}

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.report import Finding, Severity
-from shardwright.model.wire import Silence
-from shardwright.modes.replication.control.password_rotation import TIMEOUT, Rotation
+from shardwright.model.seat import Seat
+from shardwright.modes.replication.control.password_rotation import Rotation, Survey
 from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.replication.password_findings import standing_findings
 from shardwright.modes.replication.user_findings import Told, administrators, exposed, user_findings
@@ -16,7 +16,8 @@ from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.accounts import Accounts, users_of
+from shardwright.server.accounts import Accounts
+from shardwright.server.logins import listed_users
 from shardwright.spec.model import Security
 
 
@@ -30,8 +31,9 @@ def check_passwords(topology: Topology, state: State, context: RunContext) -> It
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
     elif rotation is not None:
         yield from old_password_findings((*state.servers, *state.sentinels), rotation)
-        yield from _logins(topology, state, rotation)
-        yield from _sentinel_administrators(state, context)
+        sentinels = read_sentinels(state.sentinels, rotation)
+        yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
+        yield from _sentinel_administrators(sentinels, context.security)
 
 
 def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
@@ -47,19 +49,15 @@ def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
             yield Finding("failover-denied", Severity.ERROR, seat.name, text, hint)
 
 
-def _sentinel_administrators(state: State, context: RunContext) -> Iterator[Finding]:
+def _sentinel_administrators(sentinels: Survey, security: Security) -> Iterator[Finding]:
     """Whoever administers a Sentinel can send all clients to another server."""
-    answers = context.transport.ask(dict.fromkeys(state.sentinels, (("ACL", "LIST"),)), timeout=TIMEOUT)
-    told = {
-        seat: Accounts(users_of(line for line in answer[0] if isinstance(line, bytes)))
-        for seat, answer in answers.items()
-        if not isinstance(answer, Silence) and isinstance(answer[0], list)
-    }
-    return administrators(told, {DEFAULT, *(user.name for user in context.security.users)}, "Sentinel")
+    told = {seat: Accounts(listed_users(replies)) for seat, replies in sentinels.replies.items()}
+    return administrators(told, {DEFAULT, *(user.name for user in security.users)}, "Sentinel")
 
 
-def _logins(topology: Topology, state: State, rotation: Rotation) -> Iterator[Finding]:
-    servers, sentinels = rotation.survey(state.servers).standings, read_sentinels(state.sentinels, rotation).standings
+def _logins(
+    topology: Topology, servers: Mapping[Seat, AuthState], sentinels: Mapping[Seat, AuthState], rotation: Rotation
+) -> Iterator[Finding]:
     found = [*standing_findings({**servers, **sentinels}, stale_files=rotation.stale_files)]
     for seat in (seat for seat, one in sentinels.items() if not one.replicates):
         text = f"{seat} does not have the login of cluster.yml for other Sentinels (sentinel-user, sentinel-pass)"

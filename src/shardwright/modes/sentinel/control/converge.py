@@ -80,8 +80,6 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
             text = f"after {rounds} phases there is still something to do: {made.steps[0]}"
             hint = "something else changes this deployment at the same time; stop it and run again"
             raise ApplyError("does-not-converge", text, hint=hint)
-        if context.lock is not None:
-            context.lock.require()
         runner.carry_out(made.phases[0], state)
         state = await_settled(topology, context, repairing=bool(unsettled(state)))
         made = plan(topology, _judged(topology, state, consented, context))

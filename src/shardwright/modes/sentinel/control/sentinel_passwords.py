@@ -141,6 +141,7 @@ def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:
 
 def _carry_out(phase: Phase, found: Survey, topology: Topology, context: RunContext, rotation: Rotation) -> None:
     """Send each step with a login that its Sentinel accepts, and check that it took effect."""
+    context.require_lock()
     context.progress(ProgressEvent(Moment.STARTED, phase.name, count(len(phase.steps), "step")))
     context.record.begin(phase).update(phase.steps)
     said = ""

@@ -25,7 +25,7 @@ from shardwright.platforms.hosts.refused_changes import product_switches
 from shardwright.platforms.hosts.script_errors import change_error, subject
 from shardwright.platforms.hosts.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.state import HostState
-from shardwright.ports import Shell
+from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
@@ -154,17 +154,21 @@ class HostAccess:
         inspection.deferred = found.deferred
         inspection.changes_wanted = len(found.changes)
 
-    def carry_out(self, inspection: HostInspection, found: Sequence[Change], *, lock_wait: int) -> None:
+    def carry_out(
+        self, inspection: HostInspection, found: Sequence[Change], require_lock: RequireLock, *, lock_wait: int
+    ) -> None:
         """Make these changes in one batch. `inspection.changes` lists the completed ones, even after an error.
 
         Args:
             inspection: of a host that was inspected.
             found: the changes.
+            require_lock: fails if the run has lost the cluster's lock.
             lock_wait: seconds to wait for another process that installs packages.
 
         Raises:
-            ShardwrightError: a change failed, or the installed engine is not the wanted one.
+            ShardwrightError: the lock is lost, a change failed, or the installed engine is not the wanted one.
         """
+        require_lock()
         blueprint, state = inspection.blueprint_and_state
         again = batch_limits.needs_new_look(found)
         questions = self._questions(inspection.spec) if again else ""

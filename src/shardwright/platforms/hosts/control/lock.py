@@ -3,7 +3,7 @@
 It is a `flock` on the first host of the spec. A process there holds it as long as its connection to this run is open.
 When this run ends, even by SIGKILL, the connection closes and the lock is free. If the network fails without closing
 the connection, the missing heartbeat frees the lock. The host answers each heartbeat, so a run notices that it has lost
-the lock, and stops before its next step.
+the lock, and stops before its next phase, or its next change of a host.
 
 The lock file names its owner, so that a rejected run can say which run is active. Deploys and `shardwright apply` take
 the same lock: a deploy through pyinfra's connection, `apply` through its own.

@@ -21,7 +21,7 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.removal import stop_change
 from shardwright.platforms.hosts.script_errors import change_error
-from shardwright.ports import Upload
+from shardwright.ports import RequireLock, Upload
 
 STALL_SECONDS = 120.0
 """Time limit for each part of a snapshot."""
@@ -40,6 +40,7 @@ class SeedFiles:
     access: HostAccess
     hosts: Sequence[HostInspection]
     upload: Upload
+    require_lock: RequireLock
 
     def look(self) -> frozenset[Seat]:
         """Inspect the hosts again. Return the servers whose data comes from an unfinished restore."""
@@ -76,7 +77,7 @@ class SeedFiles:
     ) -> None:
         def work(host: HostInspection) -> None:
             if there := tuple(i for i in host.blueprint_and_state[0].servers if i.seat in seats):
-                self.access.carry_out(host, changes(host, there), lock_wait=0)
+                self.access.carry_out(host, changes(host, there), self.require_lock, lock_wait=0)
 
         run_parallel(work, self.hosts)
 
