@@ -148,6 +148,7 @@ MUTATIONS = [
     user("administrator that nobody declared", "user-unnamed", "all", ">secret ~* +@all -debug"),
     user("client's user on one node only", "users-differ", "r1", ">secret ~app:* +@read"),
     Mutation("one more password", "users-differ", ["p0 ACL SETUSER default >second"], [f"p0 {DEFAULT}"]),
+    Mutation("users are hidden", "users-unread", ["all ACL SETUSER default -acl|list"], [f"all {DEFAULT}"]),
     Mutation("no password", "users-differ", ["p0 ACL SETUSER default nopass"], [f"p0 {DEFAULT}"]),
     Mutation("another password", "replication-login", ["all ACL SETUSER default resetpass >x"], [f"all {DEFAULT}"]),
     Mutation("replicas may not copy", "replication-login", ["all ACL SETUSER default -psync"], [f"all {DEFAULT}"]),

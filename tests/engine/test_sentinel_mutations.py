@@ -33,7 +33,9 @@ SETTINGS = [
 """Code, server, setting, value."""
 COMMANDS = [
     ("sentinel-option", "s", "SENTINEL SET cache quorum 3", "SENTINEL SET cache quorum 2"),
-    ("failover-denied", "p r1 r2", "ACL SETUSER default -slaveof -replicaof", "ACL SETUSER default +@all"),
+    ("failover-denied", "p r1 r2", "ACL SETUSER default -slaveof", "ACL SETUSER default +@all"),
+    ("users-unread", "r1", "ACL SETUSER default -acl|list", "ACL SETUSER default +@all"),
+    ("users-unread", "s", "ACL SETUSER default -sentinel|config", "ACL SETUSER default +@all"),
     ("failover-denied", "p r1 r2", "ACL SETUSER default -config|rewrite", "ACL SETUSER default +@all"),
     ("replication-login", "p r1 r2", "ACL SETUSER default -psync", "ACL SETUSER default +@all"),
     ("users-differ", "r2", "ACL SETUSER eve on >secret ~app:* +@read", "ACL DELUSER eve"),
@@ -95,10 +97,11 @@ def test_no_changed_option_or_user_is_green(whole: Machine, code: str, places: s
         tell(whole, places, undo)
 
 
-def test_the_hint_gives_back_the_rights_for_a_failover(whole: Machine) -> None:
+@pytest.mark.parametrize(("code", "rules"), [("failover-denied", "-slaveof -multi"), ("users-unread", "-acl|list")])
+def test_the_hint_gives_back_the_rights(whole: Machine, code: str, rules: str) -> None:
     await_clean(whole)
-    tell(whole, "p r1 r2", "ACL SETUSER default -slaveof -replicaof -multi")
-    tell(whole, "p r1 r2", problems(whole)["failover-denied"].removeprefix("run there: "))
+    tell(whole, "p r1 r2", f"ACL SETUSER default {rules}")
+    tell(whole, "p r1 r2", problems(whole)[code].removeprefix("run there: "))
     assert not problems(whole)
 
 

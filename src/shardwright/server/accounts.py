@@ -17,8 +17,8 @@ from shardwright.model.wire import Command, Reply
 ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode"))
 _REPLICATION = {"psync", "replconf", "ping"}
 """The commands that a replica sends to its primary."""
-_FAILOVER = {"multi", "exec", "config|rewrite", "client|kill"}
-"""A Sentinel sends these in one transaction with the change of role. If one is denied, the server runs none."""
+_FAILOVER = {"info", "multi", "slaveof", "config|rewrite", "client|kill", "exec"}
+"""A Sentinel reads roles with INFO, and changes them with the others, in one transaction. It never sends REPLICAOF."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class User:
     @property
     def promotes(self) -> bool:
         """Whether a Sentinel that logs in as this user can change the role of the server."""
-        return self.active and any(self._may({*_FAILOVER, name}) for name in ("slaveof", "replicaof"))
+        return self.active and self._may(_FAILOVER)
 
     def _may(self, commands: set[str]) -> bool:
         """Return whether the root rules and the selectors (in brackets) allow these commands."""

@@ -25,6 +25,7 @@ _FIXES = {
     "replica-link-down": (Fix.PERSON, "a link to its primary"),
     "replication-login": (Fix.LIVE, "a login that the shard's other members accept"),
     "users-differ": (Fix.PERSON, "the same users on every node"),
+    "users-unread": (Fix.PERSON, "a list of its users"),
     "user-open": (Fix.PERSON, "only administrators of cluster.yml"),
     "user-unnamed": (Fix.PERSON, "only administrators of cluster.yml"),
     "product-differs": (Fix.PERSON, "the engine of cluster.yml"),

@@ -40,6 +40,14 @@ def user_findings(
     yield from _further(told, named)
 
 
+def unread(answering: Iterable[Seat], told: Collection[Seat], security: Security) -> Iterator[Finding]:
+    """A warning for each server or Sentinel that answers, but does not list its users. No other check covers them."""
+    name = (security.login.user if security.login is not None else "") or DEFAULT
+    for seat in (seat for seat in answering if seat not in told):
+        message = f"{seat.name} does not list its users and logins, so they were not checked"
+        yield Finding("users-unread", Severity.WARNING, seat.name, message, f"run there: ACL SETUSER {name} +@all")
+
+
 def _refusing(shards: Iterable[Sequence[Seat]], told: Told) -> dict[Seat, tuple[Seat, ...]]:
     """For each server, the members of its shard that would refuse it as a replica."""
     found = {}

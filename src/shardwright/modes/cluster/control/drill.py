@@ -152,6 +152,7 @@ def _restore_primaries(
 
 
 def _fail_back(phase: Phase, topology: Topology, state: ClusterState, context: RunContext) -> None:
+    context.require_lock()
     elections = Elections(phase, state, context.transport, context.clock, context.progress)
     sending = PhaseSender(phase, state, context)
 

@@ -10,7 +10,7 @@ from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.password_rotation import Rotation, Survey
 from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.replication.password_findings import standing_findings
-from shardwright.modes.replication.user_findings import Told, administrators, exposed, user_findings
+from shardwright.modes.replication.user_findings import Told, administrators, exposed, unread, user_findings
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
@@ -26,6 +26,7 @@ def check_passwords(topology: Topology, state: State, context: RunContext) -> It
     told, rotation = read_users(context.transport, state.servers), context.rotation
     unlike = with_other_password(told, context.security.replication)
     yield from user_findings([topology.nodes], told, context.security, unlike=unlike)
+    yield from unread(state.servers, told, context.security)
     yield from _failover_rights(told, context.security)
     if not context.security.closed:
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
@@ -33,6 +34,7 @@ def check_passwords(topology: Topology, state: State, context: RunContext) -> It
         yield from old_password_findings((*state.servers, *state.sentinels), rotation)
         sentinels = read_sentinels(state.sentinels, rotation)
         yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
+        yield from unread(state.sentinels, sentinels.standings, context.security)
         yield from _sentinel_administrators(sentinels, context.security)
 
 
@@ -45,7 +47,9 @@ def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
             text = (
                 f"Sentinels can't change the role of {seat}: their user {name} may not run the commands of a failover"
             )
-            hint = f"run there: ACL SETUSER {name} on +multi +exec +slaveof +replicaof +config|rewrite +client|kill"
+            hint = (
+                f"run there: ACL SETUSER {name} on +info +multi +exec +slaveof +replicaof +config|rewrite +client|kill"
+            )
             yield Finding("failover-denied", Severity.ERROR, seat.name, text, hint)
 
 

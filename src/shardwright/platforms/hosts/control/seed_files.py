@@ -92,6 +92,7 @@ class SeedFiles:
 
     def _send(self, host: HostInspection, instance: Instance, parts: Iterable[bytes]) -> Change:
         """Return the change that checks what has arrived."""
+        self.require_lock()
         digest, size = hashlib.sha256(), 0
 
         def counted() -> Iterator[bytes]:
