@@ -1,4 +1,4 @@
-"""For all tests: Hypothesis without deadlines, the option ``--long``, and which tests may run beside others of a file."""
+"""For all tests: Hypothesis without deadlines, ``--long``, which tests may run side by side, and early failure reports."""
 
 from __future__ import annotations
 
@@ -55,3 +55,23 @@ class ByFileWhereNeeded(LoadFileScheduling):
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> Scheduling | None:
     """Ours in place of ``--dist loadfile``."""
     return ByFileWhereNeeded(config, log) if config.getvalue("dist") == "loadfile" else None
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """In the process that prints, name failed tests at once."""
+    if not hasattr(config, "workerinput"):
+        config.pluginmanager.register(EarlyFailures(config))
+
+
+class EarlyFailures:
+    """Prints the name and the error of a failed test. A run that is stopped at a time limit never prints its summary."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Called for the setup, the call and the teardown of each test."""
+        if report.failed:
+            errors = [line for line in report.longreprtext.splitlines() if line.startswith("E ")]
+            self._config.get_terminal_writer().line("\n".join(["", f"failed: {report.nodeid}", *errors[-30:]]))
