@@ -33,6 +33,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.app import copy_backup
 from shardwright.platforms.hosts.control.send_set import archive
 from shardwright.storage.control.restore_keys import StreamKeyWriter
+from shardwright.storage.control.snapshot_server import SEAT, loaded_snapshot
 
 pytestmark = pytest.mark.engine
 RESTORE = ("restore", "--allow", "serves-partial-data")
@@ -194,6 +195,18 @@ def test_a_drill_proves_a_backup_in_a_cluster_that_is_gone_afterwards(
     assert folder.name in (tmp_path / "reports/latest.xml").read_text()
     assert [*(tmp_path / "temporary").iterdir()] == []
     assert not [p for p in Path("/proc").glob("[0-9]*/cwd") if str(tmp_path) in os.path.realpath(p)]
+
+
+@pytest.mark.parametrize("length", [75, 80, 200])
+def test_a_snapshot_is_read_in_a_temporary_directory_of_any_length(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, length: int
+) -> None:
+    """The server listens on a socket there, and the path of a socket has at most 107 bytes."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as short:
+        os.mkdir(place := f"{short}/".ljust(length, "x"))
+        monkeypatch.setattr(tempfile, "tempdir", place)
+        with loaded_snapshot(bundled_binary(), folder / "shard-1.rdb") as reader:
+            assert reader.ask({SEAT: [("PING",)]}, timeout=30)[SEAT] == [b"PONG"]
 
 
 def test_a_failover_during_a_backup_has_all_shards_copied_again(site: Site, tmp_path: Path) -> None:

@@ -11,13 +11,13 @@ key.
 from __future__ import annotations
 
 import socket
-import tempfile
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 
+from shardwright.adapters.socket_directory import socket_directory
 from shardwright.errors import ObservationError
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
@@ -27,7 +27,7 @@ from shardwright.model.wording import printable
 
 CHUNK = 1 << 16
 LONGEST_NAME = 60
-"""Maximum length of the socket's name: the path of a socket has at most 107 bytes."""
+"""Maximum length of the socket's name, so that its path fits below /tmp."""
 
 
 def packed(command: Command) -> bytes:
@@ -76,7 +76,7 @@ class LoggedInSocket:
         seats: Mapping[str, Seat],
     ) -> None:
         self._seat, self._open_stream, self._login, self._seats = seat, open_stream, login, seats
-        self._directory = tempfile.TemporaryDirectory(prefix="shardwright-")
+        self._directory = socket_directory(seat.name[:LONGEST_NAME])
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.path = Path(self._directory.name) / seat.name[:LONGEST_NAME]
 

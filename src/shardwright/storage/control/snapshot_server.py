@@ -10,7 +10,6 @@ import re
 import socket
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -18,6 +17,7 @@ from types import TracebackType
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.adapters.socket_directory import socket_directory
 from shardwright.engines.quoting import quote
 from shardwright.errors import ApplyError
 from shardwright.model.backup import SnapshotCounts
@@ -34,8 +34,6 @@ START_SECONDS = 30.0
 PAUSE = 0.02
 MOST_BYTES = 1 << 30
 """Limit for one answer: a server accepts values of up to 512 MiB."""
-_LONGEST = 80
-"""Longest temporary directory that still leaves room for a socket in it. Paths of sockets have at most 107 bytes."""
 _TIED = 'exec 3<&0; "$@" & server=$!; (read -r _ <&3; kill -9 $server) 2>/dev/null & wait $server'
 _MEMORY = (
     ("/proc/meminfo", r"MemAvailable: +(\d+)", 1024),
@@ -103,9 +101,7 @@ class SnapshotServer:
 
     def __init__(self, program: Path, file: Path) -> None:
         self._program, self._file = program, file
-        usual = tempfile.gettempdir()
-        place = usual if len(usual.encode()) <= _LONGEST else "/tmp"  # noqa: S108 - short
-        self._directory = tempfile.TemporaryDirectory(prefix="shardwright-", dir=place)
+        self._directory = socket_directory("socket")
         self._path, self._log = (Path(self._directory.name) / name for name in ("socket", "log"))
         self._running = ExitStack()
         self._process: subprocess.Popen[bytes] | None = None
