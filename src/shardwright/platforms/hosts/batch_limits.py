@@ -10,11 +10,11 @@ from collections.abc import Iterable, Sequence
 from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.actions import InstallBundle, InstallPackages, RestartInstances, Seed, StartInstances
 from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.change_script import START_SECONDS
 from shardwright.platforms.hosts.changes import Change, Stage, engine_fits
 from shardwright.platforms.hosts.refused_changes import engine_paths
 from shardwright.platforms.hosts.removal import Removal
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.service_commands import start_seconds
 from shardwright.platforms.hosts.state import HostState
 from shardwright.spec.model import HostSpec
 
@@ -36,12 +36,12 @@ def needs_new_look(found: Iterable[Change]) -> bool:
     return not FORESEEN.issuperset(change.stage for change in found)
 
 
-def batch_timeout(found: Sequence[Change], wait: int) -> float:
+def batch_timeout(found: Sequence[Change], blueprint: Blueprint, wait: int) -> float:
     """Time limit of a batch, in seconds. `wait` is the part of it for another process that installs packages."""
     installs = any(isinstance(c.action, InstallPackages | InstallBundle) for c in found)
     starts = sum(len(c.action.instances) for c in found if isinstance(c.action, StartInstances | RestartInstances))
     stops = any(c.stage is Removal.SERVICES for c in found)
-    limit = BATCH_SECONDS + START_SECONDS * starts
+    limit = BATCH_SECONDS + start_seconds(blueprint) * starts
     limit += INSTALL_SECONDS + wait if installs else 0
     limit += int(sum(c.action.size for c in found if isinstance(c.action, Seed)) / SLOWEST_DISK)
     return limit + (STOP_SECONDS if stops else 0)

@@ -41,13 +41,11 @@ from shardwright.platforms.hosts.changes import Change
 from shardwright.platforms.hosts.host_questions import dpkg_bounds, script_text
 from shardwright.platforms.hosts.nodes_conf import CopyNodeLists, RestoreIdentity
 from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.service_commands import data_pattern, log_pattern, restart_calls
+from shardwright.platforms.hosts.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
 from shardwright.platforms.hosts.state import HostState
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
-START_SECONDS = 120
-"""Longer than the guard takes to ask a shard for newer data, unless `cluster-node-timeout` is long."""
 _LIBRARY = ("reason.sh", "services.sh", "apply.sh", "versions.sh", "packages.sh")
 _STATE = "state"
 _END = "SHARDWRIGHT_END_OF_CONTENT"
@@ -239,7 +237,8 @@ class _Writer:
         if self.blueprint.manager is ServiceManager.SYSTEMD:
             pairs = [f"{i.service}={i.client_ports[0]:04X}" for i in instances]
             lines.append(self._call(how, number, "enable_systemd", *(i.service for i in instances)))
-            lines.append(self._call(how, number, "start_systemd", str(START_SECONDS), data_pattern(instances), *pairs))
+            limit = str(start_seconds(self.blueprint))
+            lines.append(self._call(how, number, "start_systemd", limit, data_pattern(instances), *pairs))
         elif self.blueprint.manager is ServiceManager.OPENRC:
             lines.append(self._call(how, number, "start_openrc", *(i.service for i in instances)))
         else:

@@ -1,4 +1,4 @@
-"""The shell calls that restart servers, for the service manager of their host. Pure text.
+"""The shell calls that restart servers, for the service manager of their host, and the time limit of a start. Pure.
 
 Before they stop a server, they check that the guard would let it start again.
 """
@@ -15,6 +15,13 @@ from shardwright.spec.model import ServiceManager
 RESTART_SECONDS = 960
 """Limit for stopping and starting: the last snapshot of a large data set takes minutes."""
 SIDECAR_SECONDS = 60
+START_SECONDS = 120
+
+
+def start_seconds(blueprint: Blueprint) -> int:
+    """Limit for a start. After a crash, the guard may ask the shard for 30 s plus four node timeouts; this is longer."""
+    timeouts = (int(_setting(blueprint, server, "cluster-node-timeout") or 0) for server in blueprint.servers)
+    return max(START_SECONDS, 60 + 4 * max(timeouts, default=0) // 1000)
 
 
 def restart_calls(blueprint: Blueprint, instances: Sequence[Instance]) -> tuple[tuple[str, ...], ...]:
@@ -23,7 +30,8 @@ def restart_calls(blueprint: Blueprint, instances: Sequence[Instance]) -> tuple[
     if blueprint.are_sidecars(tuple(instances)):
         user = blueprint.user.name if blueprint.user else ""
         return (("checked", user, instances[0].config, *_restart(blueprint, instances, ports, SIDECAR_SECONDS)),)
-    calls: list[tuple[str, ...]] = [("agrees", i.config, wished) for i in instances if (wished := _aof(blueprint, i))]
+    wished = ((i.config, _setting(blueprint, i, "appendonly")) for i in instances)
+    calls: list[tuple[str, ...]] = [("agrees", config, value) for config, value in wished if value]
     if blueprint.guard:
         calls.append(("ask_guard", blueprint.guard, *ports))
     return (*calls, _restart(blueprint, instances, ports, RESTART_SECONDS))
@@ -50,6 +58,6 @@ def data_pattern(instances: Sequence[Instance]) -> str:
     return f"{parent(instances[0].data)}/%"
 
 
-def _aof(blueprint: Blueprint, instance: Instance) -> str:
+def _setting(blueprint: Blueprint, instance: Instance, name: str) -> str:
     content = next((file.content for file in blueprint.files if file.path == instance.config), "")
-    return values_of(content).get("appendonly", "")
+    return values_of(content).get(name, "")

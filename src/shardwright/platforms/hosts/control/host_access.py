@@ -174,7 +174,8 @@ class HostAccess:
         questions = self._questions(inspection.spec) if again else ""
         script = change_script.batch_script(found, blueprint, state.family, questions, lock_wait=lock_wait)
         inspection.unsure = True
-        output = self.shell.change(inspection.spec, script, seconds=batch_limits.batch_timeout(found, lock_wait))
+        limit = batch_limits.batch_timeout(found, blueprint, lock_wait)
+        output = self.shell.change(inspection.spec, script, seconds=limit)
         came = change_script.read_result(output.lines, found, output.ok, output.errors)
         inspection.unsure = came.failure is not None
         inspection.changes += [change.text for change in dict.fromkeys(came.done)]

@@ -1,0 +1,34 @@
+"""A deploy waits longer for a start than the guard asks the shard. Otherwise the guard's refusal would be hidden."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+from tests.unit.hosts.conftest import DATA
+
+from shardwright.app.environment import load
+from shardwright.platforms.hosts.actions import StartInstances
+from shardwright.platforms.hosts.batch_limits import batch_timeout
+from shardwright.platforms.hosts.change_script import batch_script
+from shardwright.platforms.hosts.changes import Change, Stage
+from shardwright.spec.model import ServiceManager
+
+
+@pytest.mark.usefixtures("environment")
+@pytest.mark.parametrize("timeout", [5_000, 15_000, 30_000, 300_000])
+def test_the_limits_of_a_start_outlast_the_guard(tmp_path: Path, timeout: int) -> None:
+    spec = yaml.safe_load((DATA / "cluster.yml").read_text("utf-8")) | {"settings": {"cluster-node-timeout": timeout}}
+    (tmp_path / "cluster.yml").write_text(yaml.safe_dump(spec), "utf-8")
+    environment = load(tmp_path / "cluster.yml")
+    blueprint = environment.blueprints.of(environment.spec.hosts[0])[ServiceManager.SYSTEMD]
+    start = [Change(Stage.SERVICES, "start", StartInstances(blueprint.servers[:1]))]
+
+    guard = next(file.content for file in blueprint.files if file.path == blueprint.guard)
+    (bound,) = re.findall(r"limit=.*SHARDWRIGHT_ASK_SECONDS.*", guard)
+    asks = int(subprocess.check_output(["sh", "-c", f"timeout={timeout}; {bound}; echo $limit"]))
+    (waits,) = re.findall(r"start_systemd (\d+)", batch_script(start, blueprint, "debian", "", lock_wait=0))
+    assert asks < int(waits) < batch_timeout(start, blueprint, 0)
