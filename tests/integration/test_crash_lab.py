@@ -13,7 +13,7 @@ from tests.kit.lab_cluster import Deployed
 from tests.kit.oom_killer import kill_for_memory, pid_of
 from tests.kit.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 UNIT = "shardwright-trial@6379"
 OOM = "out of memory"
 SLOW_FAILOVER = """\
