@@ -74,7 +74,7 @@ def watch(fatal: int, pattern: str, moment: str, victim: str) -> None:
         wrap(os, "fsync", lambda _: ("fsync", ""))
     if pattern and not lost:
         wrap(SeedFiles, "_send", lambda _, __, instance, ___: ("upload", instance.seat))
-        wrap(HostAccess, "carry_out", lambda _, __, changes: _seeding(changes))
+        wrap(HostAccess, "carry_out", lambda _, __, changes, ___: _seeding(changes))
     wrap(ShardCopier, "_receive", lambda _, step, *__: ("snapshot", step.node))
     for kind in (StreamKeyWriter, HiddenKeyWriter):
         wrap(kind, "write", lambda writer, *_: ("keys", writer.shard.primary))
