@@ -58,9 +58,9 @@ def _require_consent(spec: ClusterSpec, running: Sequence[Seat], allow: Collecti
     if not running:
         return
     names = ", ".join(seat.name for seat in running)
-    text = f"{names} of the cluster {spec.name} run and may serve clients: the removal would stop them"
+    text = f"the removal would stop servers of {spec.name} that may serve clients: {names}"
     if not (spec.persistence.aof or spec.persistence.save):
         hint = f"to delete them anyway: --data confirm_data={spec.name}"
-        raise PlanError("confirmation-differs", f"{text}, and their keys are only in memory", hint=hint)
+        raise PlanError("confirmation-differs", f"{text}; their keys are only in memory", hint=hint)
     if refusal := missing_consent((Hazard("stops-servers", names, text),), allow, "the removal"):
         raise refusal

@@ -28,7 +28,7 @@ def _run_options(function: Callable[..., Any]) -> Callable[..., Any]:
         "--data",
         multiple=True,
         metavar="NAME=VALUE",
-        help="An option of the deploy, such as restart=no. May be repeated.",
+        help="An option, such as allow=HAZARD. May be repeated.",
     )
     return environment_argument(data(function))
 
@@ -50,7 +50,11 @@ def deploy(environment: str, dry: bool, limits: Sequence[str], data: Sequence[st
 @_run_options
 @exits_with_code
 def remove(environment: str, dry: bool, limits: Sequence[str], data: Sequence[str]) -> None:
-    """Remove a cluster. Its data stays, unless you add --data confirm_data=NAME with the cluster's name."""
+    """Remove a cluster.
+
+    To stop running servers and keep their data, add --data allow=stops-servers. To delete the data too, add --data
+    confirm_data=NAME with the cluster's name.
+    """
     if on_pods(environment):
         remove_pods(environment, data, dry=dry, limits=limits)
     _become_pyinfra(environment, "remove", dry, limits, data)

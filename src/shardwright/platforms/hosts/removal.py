@@ -56,7 +56,7 @@ def running_servers(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     """A hazard if servers are running, which a removal would stop for good."""
     if running := [i.name for i in blueprint.servers if is_running(i, state, blueprint.manager)]:
         names = ", ".join(running)
-        text = f"{names} of the cluster {blueprint.cluster} run and may serve clients: the removal would stop them"
+        text = f"the removal would stop servers of {blueprint.cluster} that may serve clients: {names}"
         yield Hazard("stops-servers", names, text)
 
 
