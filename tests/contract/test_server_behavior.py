@@ -296,7 +296,7 @@ def test_a_primary_without_persistence_that_comes_back_fast_empties_its_replica(
 
 
 def test_a_killed_server_keeps_its_keys_and_slots(bench: MakeBench) -> None:
-    b = bench(3, settings={"appendonly": "yes"})
+    b = bench(3, settings={"appendonly": "yes", "appendfsync": "always"})
     b.form(3)
     b.ok(0, "SET b kept")
     b.kill(0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import Lab, assert_kept, fill, found, lab, nodes_of
+from tests.kit.clusters import Lab, assert_kept, fill, found, lab, nodes_of, on_disk
 from tests.kit.refusals import refused
 from tests.kit.slot_moves import SHORT, assert_proved_once_calm, formed, slots_by_port, wanted
 from tests.kit.transports import Dying, Watching
@@ -47,11 +47,6 @@ def in_replicas(made: Lab, n: int) -> None:
         return all(told[f"slave{r}"]["offset"] >= offset for r in range(told["connected_slaves"]))
 
     wait_for(confirmed, "its replicas have all writes", 60)
-
-
-def on_disk(made: Lab, n: int) -> None:
-    """Wait until the server holds no part of its append-only file back: it does while a write to the disk is slow."""
-    wait_for(lambda: made[n].info("persistence")["aof_buffer_length"] == 0, "its append-only file is written", 60)
 
 
 def test_a_primary_dies_in_a_run_its_replica_takes_over_and_the_run_is_resumed(tmp_path: Path) -> None:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import Lab, assert_kept, fill, found, nodes_of, port_of
+from tests.kit.clusters import Lab, assert_kept, fill, found, nodes_of, on_disk, port_of
 from tests.kit.releases import each_release, releases
 from tests.kit.servers import Server
 from tests.kit.slot_moves import (
@@ -87,8 +88,8 @@ def test_a_replica_that_became_a_primary_starts_again_with_its_own_keys_alone(tm
         with redis.RedisCluster("127.0.0.1", made.ports[0]) as client:
             assert all(client.delete(key) for key in gone)
         pairs = {key: value for key, value in pairs.items() if key not in gone}
-        wait_for(lambda: all(s.info("persistence")["aof_pending_bio_fsync"] == 0 for s in made), "all is on disk")
-        for server in made.servers:
+        for n, server in enumerate(made.servers):
+            on_disk(made, n)
             server.kill()
             server.start()
         wait_for(lambda: all(s.cluster("info")["cluster_state"] == "ok" for s in made), "the cluster is ok")
@@ -201,13 +202,17 @@ def test_an_atomic_move_that_was_left_running_is_waited_for(tmp_path: Path) -> N
     indirect=["binary"],
 )
 def test_an_end_that_is_killed_during_a_move_and_comes_back(tmp_path: Path, binary: Path, end: str) -> None:
+    """No guard starts these servers. With `everysec`, one on a slow disk would come back without the keys that it got."""
     with formed(tmp_path, 6, binary=binary, settings={"appendonly": "yes"}) as made:
         pairs = fill(made, 3000)
         source, target = ends(made)
+        made.topology = replace(made.topology, settings=(*dict(made.topology.settings, appendfsync="always").items(),))
+        made.converge()
         made.topology = shifted(made)
         victim = made.servers[made.ports.index(source if end == "source" else target)]
         with pytest.raises(ShardwrightError):
             made.converge(transport=_Killing(made, victim), pace=10)
+        assert victim.process is None
         victim.start()
         wait_for(lambda: made[made.ports.index(victim.port)].info("persistence")["loading"] == 0, "it has loaded")
         made.converge()

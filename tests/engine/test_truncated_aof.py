@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.kit.clusters import assert_kept, fill, nodes_of
+from tests.kit.clusters import assert_kept, fill, nodes_of, on_disk
 from tests.kit.slot_moves import assert_proved_once_calm, formed, slots_by_port
 from tests.kit.waiting import wait_for
 
@@ -27,6 +27,7 @@ def test_the_last_command_is_dropped_and_nothing_else(tmp_path: Path, role: str)
         before = made[primary].dbsize()
         victim = replica if role == "slave" else primary
         server = made.servers[victim]
+        on_disk(made, victim)
         server.kill()
         (file,) = (server.directory / "appendonlydir").glob("*.incr.aof")
         size = file.stat().st_size
