@@ -1,7 +1,8 @@
 """For each field of `cluster.yml` on hosts: how a test sets it, changes it, and goes back to the file without it.
 
 `tests/simulation/test_way_back.py` checks that no field of the schema is missing here, and runs what needs no real
-server. `tests/integration/test_way_back.py` runs the rest.
+server. `tests/integration/test_way_back.py` runs the rest. The section `kubernetes` has its own table, in
+`tests/integration/test_kubernetes_way_back.py`.
 """
 
 from __future__ import annotations

@@ -1,0 +1,128 @@
+"""After a change or a mistake in the section `kubernetes`, the last good `cluster.yml` brings objects and keys back."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+import redis
+import yaml
+from tests.kit.environments import CANARY
+from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
+from tests.kit.ways_back import Fields, document
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(900)]
+
+KEYS = {f"key-{n}": str(n) for n in range(50)}
+CHANGES = [
+    {
+        "labels": {"team": f"team-{n}", f"only-{n}": "yes"},
+        "annotations": {"note": f"note-{n}", f"only-{n}": "yes"},
+        "nodeSelector": dict([selector]),
+        "tolerations": [{"key": f"taint-{n}", "operator": "Exists"}],
+        "priorityClassName": f"back-{n}",
+        "imagePullSecrets": [f"secret-{n}"],
+        "imagePullPolicy": policy,
+        "resources": {"requests": {"cpu": f"{n}0m"}},
+        "sidecarResources": {"requests": {"cpu": f"{n}m"}},
+        "access": access,
+    }
+    for n, selector, policy, access in (
+        (1, ("kubernetes.io/os", "linux"), "IfNotPresent", "direct"),
+        (2, ("beta.kubernetes.io/os", "linux"), "Never", "port-forward"),
+    )
+]
+STUCK = {
+    "ErrImageNeverPull": {"image": "local/valkey:9.9"},
+    "didn't match Pod's node affinity": {"nodeSelector": {"no": "node"}},
+    "Insufficient cpu": {"resources": {"requests": {"cpu": 1000}}},
+    "no PriorityClass": {"priorityClassName": "missing"},
+}
+"""Mistakes with which a pod does not come back, by the words of Kubernetes."""
+REFUSED = {
+    "size": {"storage.size": "500Mi"},
+    "class": {"storage.storageClassName": "another"},
+    "provisioner": {"storage.provisioner": "disk.example", "storage.parameters": {"type": "fast"}},
+    "nfs": {"storage.nfs": {"server": "nfs.example", "path": "/export"}, "storage.mountOptions": ["hard"]},
+    "context": {"context": "another"},
+    "kubeconfig": {"kubeconfig": "another"},
+}
+
+
+@pytest.fixture(scope="module")
+def pods(kubernetes: KubernetesCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pods]:
+    if (lab := kubernetes.lab) is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    directory = tmp_path_factory.mktemp("back")
+    with pods_of(lab, directory, import_engine(lab, directory), "back") as made:
+        deploy(made, {})
+        with redis.RedisCluster(host=made.address(), password=CANARY) as client:
+            client.mset_nonatomic({**KEYS})
+        yield made
+
+
+def edit(pods: Pods, fields: Fields) -> None:
+    """Write the good file with these changes in its section `kubernetes`."""
+    pods.write()
+    file = pods.directory / "cluster.yml"
+    changes = {f"kubernetes.{name}": value for name, value in fields.items()}
+    file.write_text(json.dumps(document(yaml.safe_load(file.read_text()), changes)))
+
+
+def deploy(pods: Pods, fields: Fields) -> str:
+    edit(pods, fields)
+    code, said = pods.run("deploy")
+    assert code == 0, said
+    return said
+
+
+def picture(pods: Pods) -> dict[str, object]:
+    """The labels and the content of all objects, and how many keys are lost."""
+    seen: dict[str, object] = {"lost": lost_writes(pods.address(), KEYS), "whole": pods.whole()}
+    for name, one in pods.written().items():
+        assert isinstance(one, dict)
+        metadata = one.pop("metadata")
+        annotations = metadata.get("annotations", {})
+        annotations.pop("shardwright/try-again", None)  # only makes a StatefulSet create its missing pod at once
+        seen[name] = one, metadata.get("labels"), annotations
+    return seen
+
+
+def test_the_fields_of_pods_are_set_changed_and_taken_out(pods: Pods) -> None:
+    before = picture(pods)
+    for n, fields in enumerate(CHANGES, start=1):
+        pods.lab.kubectl("create", "priorityclass", f"back-{n}", f"--value={n}")
+        deploy(pods, fields)
+        path = "--output=jsonpath={.items[*].spec.priorityClassName}"
+        assert pods.kubectl("get", "pods", f"--selector=team=team-{n}", path).split() == [f"back-{n}"] * 6
+    deploy(pods, {})
+    pods.lab.kubectl("delete", "priorityclass", "back-1", "back-2")
+    assert picture(pods) == before
+    assert "nothing was changed" in deploy(pods, {})
+
+
+@pytest.mark.parametrize("words", STUCK)
+def test_a_deploy_that_was_killed_with_a_stuck_pod_is_undone(pods: Pods, words: str) -> None:
+    before = picture(pods)
+    edit(pods, STUCK[words])
+    with pods.start("deploy") as run:
+        said = ""
+        for line in run.stdout or ():
+            said += line
+            if words in line:
+                run.kill()
+    assert words in said, said
+    pods.kubectl("delete", "leases", "--all")  # instead of waiting until the lock is free
+    deploy(pods, {})
+    assert picture(pods) == before
+
+
+@pytest.mark.parametrize("name", REFUSED)
+def test_what_can_not_change_is_refused_before_anything_is_written(pods: Pods, name: str) -> None:
+    before = pods.written()
+    edit(pods, REFUSED[name])
+    code, said = pods.run("deploy")
+    assert (code != 0, "hint: " in said, pods.written() == before) == (True, True, True), said
+    assert "nothing was changed" in deploy(pods, {})
