@@ -64,7 +64,7 @@ def test_a_cluster_that_serves_is_removed_only_with_consent(tmp_path: Path) -> N
         there.put(f"{SETS}/cache-shard-1", {})
         (tmp_path / "config").write_text(CONFIG.replace("URL", there.url))
         known = environment(SPEC.replace("resources:", f"kubeconfig: {tmp_path}/config\n  resources:"))
-        with pytest.raises(ShardwrightError, match="cache-shard-1-0 of") as refused:
+        with pytest.raises(ShardwrightError, match="may serve clients: cache-shard-1-0") as refused:
             remove(known, confirmed=None, reports=tmp_path)
         assert (refused.value.code, writes(there)) == ("hazard-not-allowed", [])
         remove(known, confirmed=None, reports=tmp_path, allow=["stops-servers"])
