@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import Any
 
 import pytest
 from tests.kit.accounting import FakeClient
@@ -16,6 +17,7 @@ from tests.simulation.test_running_cluster import THREE, quick, running
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.report import Finding, Report
+from shardwright.modes.cluster.control import drill as drilling
 from shardwright.modes.cluster.control.drill import Drill, drill
 from shardwright.modes.replication.control import drill_writes
 from shardwright.modes.run_context import RunContext
@@ -133,6 +135,20 @@ def test_a_partial_fault_is_repaired_and_the_keys_expire() -> None:
     assert fault.log == ["strike", "lift"]
     assert load.over
     assert all(server.running for server in cluster.servers)
+
+
+def test_a_link_that_is_down_for_a_moment_after_the_fail_back_is_no_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Valkey 9 closes its link to a known node that sends MEET, and the wait for a failover may have sent one."""
+    cluster, fail_back = running(), drilling._fail_back
+
+    def and_reconnect(*given: Any) -> None:
+        fail_back(*given)
+        for peer in cluster.servers[0].peers.values():
+            peer.link = None
+
+    monkeypatch.setattr(drilling, "_fail_back", and_reconnect)
+    report, _ = drilled(cluster, DrillKind.PROCESS)
+    assert report.healthy, report.findings
 
 
 def test_a_drill_that_has_lost_its_lock_breaks_nothing() -> None:

@@ -169,7 +169,7 @@ def _form_and_verify(
     context.change_encryption(_all_seats(topology), saved_plan.steps if saved_plan is not None else None)
     outcome = converge(topology, context, saved_plan=saved_plan)
     fitted = outcome.topology
-    state = _wait_until_whole(fitted, outcome.state, context)
+    state = wait_until_whole(fitted, outcome.state, context)
     state, ghosts = _check_forgotten(fitted, state, outcome, context)
     if context.rotation is not None and not not_whole(fitted, state):
         read = None if saved_plan is None else saved_plan.steps
@@ -219,7 +219,7 @@ def _logins(topology: Topology, context: RunContext) -> list[Finding]:
     ]
 
 
-def _wait_until_whole(topology: Topology, state: ClusterState, context: RunContext) -> ClusterState:
+def wait_until_whole(topology: Topology, state: ClusterState, context: RunContext) -> ClusterState:
     """Wait until the cluster is whole, or until the limit. Returns the last state.
 
     Servers that have just started need some seconds to find each other, even if there is no step left.
