@@ -24,6 +24,13 @@ CALL_SECONDS = 0.25
 """Timeout of one call of a writer. While it waits for a silent primary, it does not notice a new one."""
 WARM_UP = 2.0
 """Seconds of undisturbed writes, before the fault and at the end."""
+STEADY = 2.0
+"""All shards must accept writes for this many seconds to count as recovered."""
+FLOWING = 0.5
+"""A shard accepts writes if its last acknowledged write is at most this many seconds ago."""
+BATCH = 500
+"""Keys per pipeline when the keys are read back and deleted."""
+TIMEOUT = 20.0
 
 
 class DrillContext(WaitContext, Protocol):
@@ -32,15 +39,6 @@ class DrillContext(WaitContext, Protocol):
     @property
     def require_lock(self) -> RequireLock:
         """Fails if the run has lost its lock."""
-
-
-STEADY = 2.0
-"""All shards must accept writes for this many seconds to count as recovered."""
-FLOWING = 0.5
-"""A shard accepts writes if its last acknowledged write is at most this many seconds ago."""
-BATCH = 500
-"""Keys per pipeline when the keys are read back and deleted."""
-TIMEOUT = 20.0
 
 
 @dataclass(frozen=True, slots=True)
