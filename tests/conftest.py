@@ -72,6 +72,13 @@ class EarlyFailures:
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Called for the setup, the call and the teardown of each test."""
+        self._print(report)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        """Called for each file of tests."""
+        self._print(report)
+
+    def _print(self, report: pytest.TestReport | pytest.CollectReport) -> None:
         if report.failed:
             errors = [line for line in report.longreprtext.splitlines() if line.startswith("E ")]
             self._config.get_terminal_writer().line("\n".join(["", f"failed: {report.nodeid}", *errors[-30:]]))

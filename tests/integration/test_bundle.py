@@ -12,6 +12,7 @@ import os
 import platform
 import random
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -177,6 +178,24 @@ def test_a_damaged_installation_is_replaced(site: Site) -> None:
     assert site.install().stdout == f"installed {site.target}\n"
     assert digest(server) == whole
     assert [p.name for p in site.target.parent.iterdir() if "damaged" in p.name] == []
+
+
+@pytest.mark.parametrize("before", ["tar", "mv"])
+def test_an_installation_that_another_overtakes_leaves_its_files_in_place(
+    site: Site, tmp_path: Path, before: str
+) -> None:
+    """That happens on hosts without `flock`, and among these tests. The other one may already use the files."""
+    tools, seen = tmp_path / "tools", tmp_path / "inode"
+    tools.mkdir()
+    other = f"{shlex.join(site.command)} >/dev/null && stat -c %i {site.target} >{seen}"
+    (tools / before).write_text(
+        f'#!/bin/sh\nPATH={PLAIN["PATH"]}\n[ -e {seen} ] || {{ {other}; }}\nexec {before} "$@"\n'
+    )
+    (tools / before).chmod(0o755)
+    site.environment = {**PLAIN, "PATH": f"{tools}:{PLAIN['PATH']}"}
+    done = site.install()
+    assert (done.returncode, done.stderr, site.leftovers()) == (0, "", [])
+    assert site.target.stat().st_ino == int(seen.read_text())
 
 
 def test_the_old_version_stays_when_a_new_one_comes(site: Site, tmp_path: Path) -> None:

@@ -6,7 +6,7 @@
 # The lines above set: arch min_glibc product version server loader, and the functions sums and interpreters.
 
 archive=$1 sha256=$2 target=$3 current=$4
-part=$target.part.$$
+part=$target.part.$$ list=$target.sums.part.$$ # `sweep` needs the process ID at the end
 
 refuse() { # <code> <what was seen> <remedy>
   printf '[%s] %s; hint: %s\n' "$1" "$2" "$3" >&2
@@ -68,7 +68,7 @@ unpack() {
     "$archive has sha256 $(sha256sum <"$archive" | cut -c 1-64), wanted $sha256" "run again; it was damaged on its way"
   mkdir -p "$(dirname "$target")" && mkdir -m 0755 "$part" || exit 1
   tar -xzof "$archive" -C "$part" || exit 1
-  sums >"$part.sums" && mv "$part.sums" "$part/bundle.sha256"
+  sums >"$list" && mv "$list" "$part/bundle.sha256"
   (cd "$part" && sha256sum -c bundle.sha256 >/dev/null 2>&1) || refuse bundle-damaged \
     "$(cd "$part" && sha256sum -c bundle.sha256 2>&1 | grep -v ': OK$' | head -n 3 | tr '\n' ' ')" \
     "look at the host's disk (dmesg, df), then run again"
@@ -85,15 +85,17 @@ umask 022
 if [ -e "$current" ] && [ ! -L "$current" ]; then
   refuse path-in-the-way "$current is there and no link" "move it away"
 fi
-trap 'rm -rf "$part" "$part.sums" "$current.new.$$"' EXIT
+trap 'rm -rf "$part" "$list" "$current.new.$$"' EXIT
 trap 'exit 1' HUP INT TERM
 sweep
 done=unchanged
 if ! whole "$target"; then
   done=installed
   unpack
-  [ ! -e "$target" ] || rename "$target" "$target.damaged.$$" || exit 1
-  rename "$part" "$target" || whole "$target" || refuse bundle-in-the-way "$target appeared meanwhile" "run again"
+  # Another run may have installed it meanwhile, and started servers from it.
+  [ ! -e "$target" ] || whole "$target" || rename "$target" "$target.damaged.$$" || exit 1
+  [ -e "$target" ] || rename "$part" "$target" || whole "$target" ||
+    refuse bundle-in-the-way "$target appeared meanwhile" "run again"
   flush "$(dirname "$target")"
   rm -rf "$target.damaged.$$"
 fi
