@@ -9,10 +9,14 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from shardwright.adapters.run_metadata import tool_version
+from shardwright.adapters.run_metadata import installed_by_name, tool_version
 
 IGNORED = "__pycache__/\n.venv/\n/reports/\n/.shardwright/\npyinfra-debug.log\n"
 _FROM_CHECKOUT = "--no-deps --no-build-isolation -e ."
+_OWN_WHEEL = """\
+# First build the wheel of shardwright, and commit it:  pip wheel --no-deps --wheel-dir wheels PATH_OF_ITS_CHECKOUT
+#
+"""
 
 
 def write_project(root: Path, environment: str) -> tuple[Path, ...]:
@@ -53,8 +57,12 @@ def _files(environment: str) -> Iterator[tuple[str, str]]:
 
 
 def _for(environment: str, example: str) -> str:
-    """Change a CI example: deploy `environment` instead of staging, and install a release instead of a checkout."""
-    text = example.replace(_FROM_CHECKOUT, f"--no-deps shardwright=={tool_version()}")
+    """Change a CI example: deploy `environment` instead of staging, and install a release instead of a checkout.
+
+    It asks a package index only if this package came from one. Otherwise the name there could be a stranger's.
+    """
+    note, origin = ("", "") if installed_by_name() else (_OWN_WHEEL, "--no-index --find-links wheels ")
+    text = note + example.replace(_FROM_CHECKOUT, f"--no-deps {origin}shardwright=={tool_version()}")
     variable = environment.upper().replace("-", "_")
     return text.replace("staging", environment).replace("STAGING", variable).replace("Staging", environment)
 
