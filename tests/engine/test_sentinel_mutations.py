@@ -27,6 +27,8 @@ SETTINGS = [
     ("writes-accepted-twice", "r1", "replica-read-only", "no"),
     ("replication-password", "p", "masterauth", "another"),
     ("replication-login", "p", "masteruser", "nobody"),
+    ("address-differs", "p", "replica-announce-ip", "127.0.0.9"),
+    ("address-differs", "p", "replica-announce-port", "1024"),
     ("drift-setting-undeclared", "r1", "maxmemory", "1"),
     ("drift-setting-undeclared", "p", "maxclients", "100"),
 ]
@@ -103,6 +105,39 @@ def test_the_hint_gives_back_the_rights(whole: Machine, code: str, rules: str) -
     tell(whole, "p r1 r2", f"ACL SETUSER default {rules}")
     tell(whole, "p r1 r2", problems(whole)[code].removeprefix("run there: "))
     assert not problems(whole)
+
+
+def test_a_sentinel_at_a_wrong_address_is_found_and_the_hint_repairs_it(whole: Machine) -> None:
+    """The others replace its address, so their counts stay right. Two of three still make a quorum."""
+    await_clean(whole)
+    tell(whole, "s", "SENTINEL CONFIG SET announce-port 1024")
+    with whole.at(whole.sentinel_ports[0]) as other:
+        wait_for(lambda: 1024 in {one["port"] for one in other.sentinel_sentinels("cache")}, "another has heard it")
+    follow_hint(whole, "s", problems(whole)["address-differs"])
+    await_clean(whole)
+
+
+def test_a_replica_at_a_wrong_address_is_found_and_the_hint_repairs_it(whole: Machine) -> None:
+    """Sentinels that are reset know it only there, so their counts are right."""
+    await_clean(whole)
+    tell(whole, "r1", "CONFIG SET replica-announce-port 1024")
+    tell(whole, "r1", "CLIENT KILL TYPE master")
+    with whole.at(port_of(whole, "p")) as primary, whole.at(port_of(whole, "s")) as sentinel:
+        wait_for(lambda: "'port': 1024" in str(primary.info("replication")), "the primary lists that port")
+        sentinel.sentinel_reset("cache")
+        wait_for(lambda: 1024 in {one["port"] for one in sentinel.sentinel_slaves("cache")}, "a Sentinel lists it")
+    tell(whole, "r1", "CONFIG SET replica-announce-port 0")  # its link still has the wrong port
+    follow_hint(whole, "r1", problems(whole)["address-differs"])
+    await_clean(whole)
+
+
+def follow_hint(machine: Machine, place: str, hint: str) -> None:
+    where, _, commands = hint.partition(": ")
+    *there, last = commands.split("  then: ")
+    assert (str(port_of(machine, place)) in where, last.split()[:2]) == (True, ["shardwright", "deploy"]), hint
+    for command in there:
+        tell(machine, place, command)
+    machine.deploy()
 
 
 def tell(machine: Machine, places: str, command: str) -> None:

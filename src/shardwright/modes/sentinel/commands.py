@@ -11,7 +11,7 @@ from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePa
 from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, Promote, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
-from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.accounts import hash_of
@@ -28,10 +28,9 @@ PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", 
 """Read-only: the users of a Sentinel, with the hashes of their passwords, and the login that it uses for other
 Sentinels."""
 _PROMOTE: tuple[Command, ...] = (("REPLICAOF", "NO", "ONE"), ("CONFIG", "REWRITE"))
-_ANNOUNCE = "replica-announce-ip"
 _DETACH: tuple[Command, ...] = (
     # A Sentinel that still knows the server attaches it again. Those that forgot it ignore this invalid address.
-    config_set(_ANNOUNCE, ".leaving"),
+    config_set(ANNOUNCED_IP, ".leaving"),
     config_set_all((("min-replicas-to-write", "1"), ("min-replicas-max-lag", "5"), (PRIORITY, "0"))),
     *_PROMOTE,
     ("CLIENT", "KILL", "TYPE", "normal"),
@@ -55,7 +54,8 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
     name = topology.primary_name
     match step:
         case Replicate(node=node, primary=primary):
-            at, own = addresses.endpoint(primary), config_set(_ANNOUNCE, addresses.endpoint(node).host)  # see _DETACH
+            at = addresses.endpoint(primary)
+            own = config_set(ANNOUNCED_IP, addresses.endpoint(node).host)  # see _DETACH
             return own, ("REPLICAOF", at.host, at.port), ("CONFIG", "REWRITE")  # it survives a restart
         case Monitor(primary=primary):
             at = addresses.endpoint(primary)

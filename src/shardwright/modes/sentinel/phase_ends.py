@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach, ForgetLost, Promote, StopMonitoring
@@ -64,8 +65,8 @@ def _not_released(step: Step, state: State) -> Iterator[str]:
             yield "is still a replica"
         case ForgetLost(node=node):
             watch = state.watches.get(node)
-            if watch is not None and strangers(state, watch):
-                yield "still knows lost replicas or Sentinels"
+            if watch is not None and (strange := sorted(strangers(state, watch))):
+                yield f"still knows {', '.join(host_port(*at) for at in strange)}, which cluster.yml does not have"
 
 
 def _not_back(node: Seat, topology: Topology, before: State, state: State) -> Iterator[str]:

@@ -21,6 +21,8 @@ SENTINEL = "sentinel"
 """The name of the Sentinel process on its seat."""
 PRIORITY = "replica-priority"
 """The setting that decides which replica Sentinels promote: the one with the lowest value."""
+ANNOUNCED_IP, ANNOUNCED_PORT = "replica-announce-ip", "replica-announce-port"
+"""The settings with the address that a replica tells its primary. Sentinels learn it from there."""
 OWN_DEFAULTS: Mapping[str, str] = MappingProxyType(
     {
         "min-replicas-to-write": "1",

@@ -19,6 +19,7 @@ from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.state import ServerView, State, unreached
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.wrong_addresses import wrong_addresses
 
 _GRAVEST_FIRST = (Severity.ERROR, Severity.WARNING, Severity.INFO, Severity.OK)
 DEPLOY = f"shardwright deploy {ENVIRONMENT}"
@@ -100,7 +101,7 @@ def _quorum(topology: Topology, state: State) -> Iterator[Finding]:
 
 
 def _known(topology: Topology, state: State) -> Iterator[Finding]:
-    """Every Sentinel must know the right number of replicas and other Sentinels: dead ones count in votes."""
+    """Every Sentinel must know all replicas and other Sentinels, and no others: dead ones count in votes."""
     others, replicas = len(topology.sentinels) - 1, len(topology.nodes) - 1
     wrong = {s: w for s, w in state.watches.items() if (len(w.sentinels), len(w.replicas)) != (others, replicas)}
     for seat, watch in wrong.items():
@@ -113,7 +114,9 @@ def _known(topology: Topology, state: State) -> Iterator[Finding]:
             yield Finding(
                 "sentinel-cut-off", Severity.ERROR, str(seat), text, "check the firewalls between their hosts"
             )
-    if state.watches and not wrong:
+    misplaced = [*wrong_addresses(state)]
+    yield from misplaced
+    if state.watches and not wrong and not misplaced:
         text = f"each Sentinel knows {others} other Sentinels and {count(replicas, 'replica')}"
         yield Finding("sentinels-known", Severity.OK, topology.primary_name, text)
 

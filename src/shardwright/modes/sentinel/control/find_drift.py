@@ -23,6 +23,7 @@ _FIXES = {
     "sentinel-idle": (Fix.LIVE, "every Sentinel to watch the primary"),
     "sentinel-option": (Fix.LIVE, "the options of cluster.yml"),
     "sentinel-counts": (Fix.LIVE, "only the members of cluster.yml"),
+    "address-differs": (Fix.PERSON, "the addresses of cluster.yml"),
     "sentinel-no-quorum": (Fix.PERSON, "enough Sentinels for a failover"),
     "sentinels-disagree": (Fix.LIVE, "the same primary on all Sentinels"),
     "primary-doubted": (Fix.PERSON, "a primary that all Sentinels reach"),

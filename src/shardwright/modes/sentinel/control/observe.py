@@ -12,14 +12,17 @@ from shardwright.modes.replication.control.read_clients import loads_with_client
 from shardwright.modes.sentinel.leaving import without_departed
 from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sentinel_questions, server_questions
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
-from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
 from shardwright.ports import Answer, Command, Transport
 from shardwright.server.error_replies import silence_reason
 from shardwright.server.replies import Unreadable, printable
 
-ALWAYS = ("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", "dir")
-"""Settings to read even if `cluster.yml` does not have them. They are needed to judge other changes, and to see
-whether the data directory exists."""
+ALWAYS = (
+    *("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save"),
+    *("dir", ANNOUNCED_IP, ANNOUNCED_PORT),
+)
+"""Settings to read even if `cluster.yml` does not have them. They are needed to judge other changes, and to check
+the data directory and the announced address."""
 TIMEOUT = 5.0
 """Time limit in seconds for each server, including the connection."""
 
