@@ -113,7 +113,7 @@ def confirm_keys(primary: redis.Redis, tag: str) -> None:
 
 
 def test_a_killed_or_stopped_primary_is_replaced_by_its_replica(site: tuple[LabHost, Blueprint, redis.Redis]) -> None:
-    """With snapshots only, and the supervisor starts it again after a second: its own disk lacks the keys."""
+    """With snapshots only, and the supervisor starts it again at once: its own disk lacks the keys."""
     host, found, first = site
     second = connect(host.address, 6380, NASTY)
     host.exec(" && ".join(f"rc-service {i.service} start" for i in found.instances))
