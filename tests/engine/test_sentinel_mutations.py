@@ -133,9 +133,9 @@ def test_a_replica_at_a_wrong_address_is_found_and_the_hint_repairs_it(whole: Ma
 
 def follow_hint(machine: Machine, place: str, hint: str) -> None:
     where, _, commands = hint.partition(": ")
-    *there, last = commands.split("  then: ")
+    there, _, last = commands.partition("  then, from here: ")
     assert (str(port_of(machine, place)) in where, last.split()[:2]) == (True, ["shardwright", "deploy"]), hint
-    for command in there:
+    for command in there.split("  then: "):
         tell(machine, place, command)
     machine.deploy()
 

@@ -66,14 +66,6 @@ def tool_version() -> str:
         return "unknown"
 
 
-def installed_by_name() -> bool:
-    """Whether the package came from a package index, and not from a checkout, a file or a URL (PEP 610)."""
-    try:
-        return metadata.distribution("shardwright").read_text("direct_url.json") is None
-    except metadata.PackageNotFoundError:
-        return False
-
-
 def spec_sha256(path: Path) -> str:
     """Return the SHA-256 of a file; empty if it can't be read."""
     try:

@@ -9,11 +9,11 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from shardwright.adapters.run_metadata import installed_by_name, tool_version
+from shardwright.adapters.run_metadata import tool_version
 
 IGNORED = "__pycache__/\n.venv/\n/reports/\n/.shardwright/\npyinfra-debug.log\n"
 _FROM_CHECKOUT = "--no-deps --no-build-isolation -e ."
-_OWN_WHEEL = """\
+_BUILD_WHEEL = """\
 # First build the wheel of shardwright, and commit it:  pip wheel --no-deps --wheel-dir wheels PATH_OF_ITS_CHECKOUT
 #
 """
@@ -59,10 +59,10 @@ def _files(environment: str) -> Iterator[tuple[str, str]]:
 def _for(environment: str, example: str) -> str:
     """Change a CI example: deploy `environment` instead of staging, and install a release instead of a checkout.
 
-    It asks a package index only if this package came from one. Otherwise the name there could be a stranger's.
+    It asks no package index. We have not published the package, so the name there could be a stranger's.
     """
-    note, origin = ("", "") if installed_by_name() else (_OWN_WHEEL, "--no-index --find-links wheels ")
-    text = note + example.replace(_FROM_CHECKOUT, f"--no-deps {origin}shardwright=={tool_version()}")
+    own_wheel = f"--no-deps --no-index --find-links wheels shardwright=={tool_version()}"
+    text = _BUILD_WHEEL + example.replace(_FROM_CHECKOUT, own_wheel)
     variable = environment.upper().replace("-", "_")
     return text.replace("staging", environment).replace("STAGING", variable).replace("Staging", environment)
 

@@ -39,6 +39,7 @@ PROSE = {
 FOREIGN = {
     *("--ask-become-pass", "--tags", "--list"),  # ansible
     *("--force-reinstall", "--no-build-isolation", "--no-deps", "--only-binary", "--platform"),  # pip
+    *("--find-links", "--no-index", "--wheel-dir"),  # pip
     *(
         "--cached",
         "--show-labels",

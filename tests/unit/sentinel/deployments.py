@@ -74,7 +74,12 @@ def fresh() -> State:
 def formed(primary: Seat = A) -> State:
     """All is well."""
     servers = {seat: server(seat, None if seat == primary else primary) for seat in AT}
-    return State(servers, dict.fromkeys(SENTINELS, watching(watch(primary))), {})
+    places = [("127.0.0.1", 27000), *OTHERS]
+    sentinels = {
+        seat: watching(watch(primary, sentinels={other: Known() for other in places if other != at}), at=at)
+        for seat, at in zip(SENTINELS, places, strict=True)
+    }
+    return State(servers, sentinels, {})
 
 
 def but(state: State, **changed: Any) -> State:

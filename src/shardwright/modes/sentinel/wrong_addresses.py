@@ -1,4 +1,4 @@
-"""Finds servers and Sentinels that announce another address than their own. Pure.
+"""Finds servers and Sentinels that announce an address other than their own. Pure.
 
 The Sentinels then know the right number of members, but can't use this one in a failover.
 """
@@ -19,7 +19,8 @@ from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT
 def wrong_addresses(state: State) -> Iterator[Finding]:
     """An error for each server or Sentinel that announces a wrong address, or that a Sentinel knows by one."""
     for seat, server in state.staying.items():
-        if text := _announces(seat, server) or _mistaken(seat, server.at, state):
+        attached = server.primary in state.named and server.primary_link_up
+        if text := _announces(seat, server) or (attached and _mistaken(seat, server.at, state)):
             reconnect = "CLIENT KILL TYPE master"  # a replica announces its address when it connects
             announce = f"CONFIG SET {ANNOUNCED_IP} {server.at[0]} {ANNOUNCED_PORT} 0"
             yield _finding(seat, server.at, text, announce, reconnect)
@@ -41,12 +42,12 @@ def _mistaken(seat: Seat, at: Address, state: State) -> str:
     if state.silences:  # the address of a silent member looks like a stranger's
         return ""
     for sentinel, watch in state.watches.items():
-        known = {*watch.sentinels} if seat in state.sentinels else {watch.primary, *watch.replicas}
-        if sentinel != seat and at not in known and (instead := known & strangers(state, watch)):
+        known = {*watch.sentinels} if seat in state.sentinels else {*watch.replicas, watch.primary}
+        if sentinel != seat and at not in known and (instead := known & strangers(state, watch) - state.departed):
             return f"{sentinel} does not know {seat} at {host_port(*at)}; it knows {host_port(*min(instead))} instead"
     return ""
 
 
 def _finding(seat: Seat, at: Address, text: str, *commands: str) -> Finding:
-    hint = f"run on {host_port(*at)}: " + "  then: ".join((*commands, f"shardwright deploy {ENVIRONMENT}"))
+    hint = f"run on {host_port(*at)}: {'  then: '.join(commands)}  then, from here: shardwright deploy {ENVIRONMENT}"
     return Finding("address-differs", Severity.ERROR, str(seat), text, hint)

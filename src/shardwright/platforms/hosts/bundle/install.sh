@@ -93,7 +93,7 @@ if ! whole "$target"; then
   done=installed
   unpack
   # Another run may have installed it meanwhile, and started servers from it.
-  [ ! -e "$target" ] || whole "$target" || rename "$target" "$target.damaged.$$" || exit 1
+  [ ! -e "$target" ] || whole "$target" || rename "$target" "$target.damaged.$$" || [ ! -e "$target" ] || exit 1
   [ -e "$target" ] || rename "$part" "$target" || whole "$target" ||
     refuse bundle-in-the-way "$target appeared meanwhile" "run again"
   flush "$(dirname "$target")"
