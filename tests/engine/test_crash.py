@@ -80,6 +80,24 @@ def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) ->
         assert made.lost() == 0
 
 
+@releases("valkey-9.1", "redis-7.0", long=("valkey-8.1", "redis-8.0"))
+@pytest.mark.parametrize("killed", [0, 1], ids=["source", "target"])
+def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, binary: Path, killed: int) -> None:
+    """On Redis, the new primary does not know that the slot is open, and a target without its source refuses clients."""
+    with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
+        keys, source, target = [*made.write(0, 200)], made.client(0), made.client(1)
+        slot = source.execute_command("CLUSTER KEYSLOT", keys[0])
+        target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.execute_command("CLUSTER MYID"))
+        source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target.execute_command("CLUSTER MYID"))
+        source.migrate("127.0.0.1", made.first + 1, keys[:120], 0, 10_000, auth=PASSWORD)
+        wait_for(lambda: (made.client(3).dbsize(), made.client(4).dbsize()) == (80, 120), "the replicas have followed")
+        made.kill(killed)
+        assert TAKEN in made.start(killed)
+        wait_for(lambda: made.agrees() and made.in_step(killed), "it follows its replica")
+        made.converge()
+        assert made.lost() == 0
+
+
 def test_a_kill_for_lack_of_memory_and_a_majority_that_is_gone(tmp_path: Path) -> None:
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
         made.write(1)

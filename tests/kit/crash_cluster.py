@@ -27,6 +27,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.app.environment import topology_of
 from shardwright.model.login import Login
+from shardwright.model.progress import Progress, no_progress
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.run_context import RunContext
@@ -155,14 +156,18 @@ class Cluster:
         self.made.write()
         for config, value in zip(configs, old, strict=True):
             config.write_text(with_appendonly(config.read_text("utf-8"), value), "utf-8")
-        transport = RespTransport(LocalAddresses(), Login(Secret(PASSWORD)))
-        try:
-            context = RunContext(transport, RealClock(), progress=look, allowed=("shortens-durability",))
-            converge(topology_of(self.made.spec), context)
-        finally:
-            transport.close()
+        self.converge(look, "shortens-durability")
         look(None)
         self.made.write()
+
+    def converge(self, progress: Progress = no_progress, *allowed: str) -> None:
+        """Do to the servers what a deploy does."""
+        spec, transport = self.made.spec, RespTransport(LocalAddresses(), Login(Secret(PASSWORD)))
+        try:
+            context = RunContext(transport, RealClock(), security=spec.security, progress=progress, allowed=allowed)
+            converge(topology_of(spec), context)
+        finally:
+            transport.close()
 
     @contextmanager
     def written_to(self) -> Iterator[Callable[[], None]]:

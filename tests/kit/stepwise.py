@@ -18,8 +18,9 @@ from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.session import Session
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 
-from shardwright.model.plan import AddSlots, Failover, FinishSlot, MigrateSlots, Phase, Restart, Step, Until
+from shardwright.model.plan import AddSlots, Failover, Phase, Restart, Step, Until
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, slot_of
 from shardwright.model.wire import ReplyError
 from shardwright.modes.cluster.control.apply import PhaseSender

@@ -12,9 +12,10 @@ from tests.kit.stepwise import Stepwise
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import AddSlots, FinishSlot, MigrateSlots, Plan, Step
+from shardwright.model.plan import AddSlots, Plan, Step
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.merge_views import merge_views

@@ -12,8 +12,9 @@ from tests.kit.fake_cluster.pods import FakePods
 from tests.kit.stepwise import Stepwise
 
 from shardwright.errors import PlanError
-from shardwright.model.plan import MigrateSlots, Plan, Replicate, Step
+from shardwright.model.plan import Plan, Replicate, Step
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.placement import place

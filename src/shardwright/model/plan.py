@@ -23,6 +23,7 @@ from shardwright.model.security_steps import (
     UsePassword,
 )
 from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, Promote, StopMonitoring, TellPassword
+from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.slots import SlotSet
 
 
@@ -158,49 +159,6 @@ class Forget:
 
 
 @dataclass(frozen=True, slots=True)
-class CloseSlot:
-    """Clear the migrating or importing state of a slot whose other node holds none of its keys."""
-
-    node: Seat
-    slot: int
-
-    def __str__(self) -> str:
-        return f"close slot {self.slot} on {self.node}"
-
-
-@dataclass(frozen=True, slots=True)
-class FinishSlot:
-    """Finish a slot migration that somebody else began: move the other keys from `node` to `target`, the new owner."""
-
-    node: Seat
-    node_id: NodeId
-    slot: int
-    target: Seat
-    target_id: NodeId
-
-    def __str__(self) -> str:
-        return f"finish moving slot {self.slot} from {self.node} to {self.target}"
-
-
-@dataclass(frozen=True, slots=True)
-class MigrateSlots:
-    """Move slots with their keys from `node` to `target`, while both serve clients.
-
-    `atomic`: use the servers' atomic slot migration, which both nodes must support; otherwise migrate key by key.
-    """
-
-    node: Seat
-    node_id: NodeId
-    target: Seat
-    target_id: NodeId
-    slots: SlotSet
-    atomic: bool
-
-    def __str__(self) -> str:
-        return f"move {len(self.slots):,} slots ({self.slots}) from {self.node} to {self.target}"
-
-
-@dataclass(frozen=True, slots=True)
 class Reset:
     """Delete all data of a node and make it forget its cluster. `keys` is the number of keys that this deletes."""
 
@@ -249,6 +207,7 @@ Step = (
     | CopyFunctions
     | Failover
     | Forget
+    | NameOwner
     | CloseSlot
     | FinishSlot
     | MigrateSlots
@@ -284,6 +243,7 @@ class Until(StrEnum):
     - `WRITABLE`: the servers report the new settings, and the cluster state ok.
     - `TESTED`: the servers report the new settings, and are still healthy a moment later.
     - `LOADED`: the copied functions are loaded.
+    - `OWNER_KNOWN`: every node of a `NameOwner` lists that owner.
     - `CLOSED`: no slot is migrating or importing.
     - `MOVED`: every node sees the targets as owners of the moved slots.
     - `FAILED_OVER`: the new nodes are primaries, and the cluster is whole.
@@ -312,6 +272,7 @@ class Until(StrEnum):
     WRITABLE = "writable"
     TESTED = "tested"
     LOADED = "loaded"
+    OWNER_KNOWN = "owner-known"
     CLOSED = "closed"
     MOVED = "moved"
     FAILED_OVER = "failed-over"

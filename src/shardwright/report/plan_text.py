@@ -150,6 +150,7 @@ def _kind(step: Step) -> str:
         "CopyFunctions": "copy functions",
         "Failover": "fail over",
         "Forget": "forget",
+        "NameOwner": "name the owner of a slot",
         "CloseSlot": "close a slot",
         "FinishSlot": "finish moving a slot",
         "MigrateSlots": "move slots",

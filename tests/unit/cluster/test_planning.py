@@ -9,17 +9,9 @@ from tests.unit.cluster.captured import VERSIONS, nodes, observation, topology
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import (
-    CloseSlot,
-    Failover,
-    FinishSlot,
-    ForceFullResync,
-    Forget,
-    MigrateSlots,
-    Plan,
-    Replicate,
-)
+from shardwright.model.plan import Failover, ForceFullResync, Forget, Plan, Replicate
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Health, Observation, PeerView, Role

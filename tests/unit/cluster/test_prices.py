@@ -9,9 +9,10 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.strategies import topology
 
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Configure, Failover, Forget, MigrateSlots, Phase, Plan, Replicate, Until
+from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Replicate, Until
 from shardwright.model.price import Price
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observe import read_fitted_state

@@ -8,8 +8,9 @@ from tests.kit.fake_cluster.clock import VirtualClock
 
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint, NodeId
-from shardwright.model.plan import FinishSlot, Meet, MigrateSlots, Phase, Until
+from shardwright.model.plan import Meet, Phase, Until
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.control.apply import PhaseSender
 from shardwright.modes.cluster.merge_views import merge_views

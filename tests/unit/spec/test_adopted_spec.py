@@ -10,9 +10,9 @@ from tests.unit.cluster.discovered import SIX, Member, discovered
 
 from shardwright.app.adopted_spec import adopted_spec, first_plan
 from shardwright.errors import PlanError
-from shardwright.model.plan import MigrateSlots
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import Observation
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from shardwright.model.plan import (
     AddSlots,
-    CloseSlot,
     Configure,
     Failover,
     ForceFullResync,
@@ -19,7 +18,9 @@ from shardwright.model.plan import (
     SetEpoch,
     Step,
 )
+from shardwright.model.slot_steps import CloseSlot, NameOwner
 from shardwright.model.wire import Command
+from shardwright.modes.cluster.migration_commands import SlotMark, set_slot
 from shardwright.ports import Addresses
 from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, config_set
 
@@ -54,6 +55,8 @@ def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
             return (("CLUSTER", "FAILOVER"),)
         case Forget(id=node_id):
             return (("CLUSTER", "FORGET", node_id),)
+        case NameOwner(slot=slot, owner_id=owner_id):
+            return (set_slot(slot, SlotMark.NODE, owner_id),)
         case CloseSlot(slot=slot):
             return (("CLUSTER", "SETSLOT", slot, "STABLE"),)
         case Reset(keys=keys):

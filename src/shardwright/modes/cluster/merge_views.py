@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 
 from shardwright.model.endpoint import NodeId
 from shardwright.model.seat import Seat
@@ -106,8 +107,18 @@ def _strangers(views: Mapping[Seat, NodeView], asked: frozenset[NodeId]) -> tupl
     for seat, view in views.items():
         for peer in view.peers:
             if peer.id not in asked and not peer.handshake:
-                seen[peer.id].append((seat, peer))
+                slots = peer.slots - _outdated_slots(view, views.values())
+                seen[peer.id].append((seat, replace(peer, slots=slots)))
     return tuple(_stranger(node_id, lines) for node_id, lines in sorted(seen.items()))
+
+
+def _outdated_slots(view: NodeView, views: Collection[NodeView]) -> SlotSet:
+    """The slots that `view` imports, and that an observed node owns.
+
+    A Redis node ignores news about them, so it may list a failed source as their owner for ever.
+    """
+    imported = (slot for slot, _ in view.myself.importing)
+    return SlotSet.of(*(slot for slot in imported if any(slot in other.myself.slots for other in views)))
 
 
 def _stranger(node_id: NodeId, lines: list[tuple[Seat, PeerView]]) -> StrangerState:

@@ -10,20 +10,10 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from shardwright.model.plan import (
-    Failover,
-    FinishSlot,
-    Forget,
-    MigrateSlots,
-    Phase,
-    Plan,
-    Replicate,
-    Restart,
-    Step,
-    Until,
-)
+from shardwright.model.plan import Failover, Forget, Phase, Plan, Replicate, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.rates import (

@@ -11,19 +11,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from shardwright.errors import ObservationError
-from shardwright.model.plan import (
-    CloseSlot,
-    Configure,
-    CopyFunctions,
-    FinishSlot,
-    Forget,
-    MigrateSlots,
-    Phase,
-    Reset,
-    Restart,
-    Step,
-)
+from shardwright.model.plan import Configure, CopyFunctions, Forget, Phase, Reset, Restart, Step
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.commands import commands
 from shardwright.modes.cluster.control.copy_functions import copy_functions
@@ -127,6 +117,7 @@ class PhaseSender:
             context.security.login,
             context.progress,
             primaries=self._owners_to_tell(),
+            without_slots=[seat for seat, node in self._before.nodes.items() if not node.slots],
             bytes_per_second=context.bytes_per_second,
         )
         refusals += [Refusal(s, why.message, lost=not why.final, perhaps_done=True) for s, why in failed.items()]
@@ -158,7 +149,7 @@ def _send_plain(steps: Sequence[Step], transport: Transport) -> list[Refusal]:
             unsent.append(Refusal(step, error.message, lost=True))
     batches = {e: tuple(command for _, command in rows) for e, rows in by_node.items()}
     for e, rows in by_node.items():
-        if all(isinstance(step, CloseSlot) for step, _ in rows):
+        if all(isinstance(step, CloseSlot | NameOwner) for step, _ in rows):
             batches[e] = Unordered(batches[e])
     answers = transport.ask(batches, timeout=TIMEOUT)
     return unsent + [refusal for e, rows in by_node.items() for refusal in _refusals([s for s, _ in rows], answers[e])]
@@ -176,7 +167,7 @@ def _refusals(steps: Sequence[Step], answer: Answer) -> list[Refusal]:
 def _refusal(step: Step, message: str) -> Refusal:
     """The failure of a step that the server answered with an error.
 
-    A refused `CloseSlot` may succeed later: a replica may lag, or the node may have failed over since the last look. A
-    `Reset` sends two commands, and the first may have been carried out.
+    A refused `CloseSlot` or `NameOwner` may succeed later: a replica may lag, or the node may have failed over since the
+    last look. A `Reset` sends two commands, and the first may have been carried out.
     """
-    return Refusal(step, message, lost=isinstance(step, CloseSlot), perhaps_done=isinstance(step, Reset))
+    return Refusal(step, message, lost=isinstance(step, CloseSlot | NameOwner), perhaps_done=isinstance(step, Reset))

@@ -15,9 +15,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from shardwright.model.plan import MigrateSlots
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.cluster.control.databases import count_keys, read_load

@@ -14,6 +14,7 @@ from shardwright.model.plan import Forget, Phase, Plan, Until, steps_of
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.applied_phases import PhaseRecord
+from shardwright.modes.cluster.control.broken_move import close_broken_move
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.earlier_run import await_earlier_run
 from shardwright.modes.cluster.control.observe import read_state, refit
@@ -136,8 +137,9 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
             return
         phase = made.phases[0]
         after = runner.carry_out(phase, outcome.state, last=failures == TRIES - 1)
-        if after is None and phase.until in (Until.MOVED, Until.CLOSED):
+        if after is None and phase.until in (Until.MOVED, Until.OWNER_KNOWN, Until.CLOSED):
             failures += 1
+            close_broken_move(phase, outcome.state, runner)
             context.clock.sleep(REST * failures)
         elif phase.until is Until.MOVED:
             failures = 0

@@ -15,8 +15,8 @@ from functools import partial
 
 from shardwright.errors import ObservationError
 from shardwright.model.login import Login
-from shardwright.model.plan import FinishSlot
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import FinishSlot
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.control.databases import DatabaseTransport
 from shardwright.modes.cluster.control.migrate import Failure
@@ -77,7 +77,8 @@ def _empty(step: FinishSlot, transport: Transport, send: Callable[..., Command])
         names = [key for key in keys if isinstance(key, bytes)]
         moved = _one(step.node, transport, send(names, limit=MIGRATE_MS))
         if isinstance(moved, Failure) and is_key_error(moved.message):
-            moved = _one_by_one(step, names, transport, send)
+            pong = _one(step.target, transport, ("PING",))  # without a target, every key would seem too large
+            moved = pong if isinstance(pong, Failure) else _one_by_one(step, names, transport, send)
         if isinstance(moved, Failure):
             return moved
     return Failure(f"slot {step.slot} was not empty after {ROUNDS:,} batches of {BATCH} keys", final=True)

@@ -15,15 +15,15 @@ owner. It leaves at most one window of open slots for each source, and the next 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import NodeId
 from shardwright.model.login import Login
-from shardwright.model.plan import MigrateSlots
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.modes.cluster.control.atomic_migration import migrate_atomically
@@ -71,6 +71,7 @@ def migrate(
     progress: Progress,
     *,
     primaries: Sequence[Seat] = (),
+    without_slots: Collection[Seat] = (),
     bytes_per_second: float | None = None,
 ) -> dict[MigrateSlots, Failure]:
     """Carry out all steps. Returns the steps that failed, and why. Slots that have moved stay moved.
@@ -82,6 +83,7 @@ def migrate(
         login: how sources log in to targets.
         progress: is told how many slots have moved.
         primaries: primaries to notify of new owners, so that clients get fewer redirections. Errors are ignored.
+        without_slots: nodes that own no slot yet. They get one slot first: until then, no replica can replace them.
         bytes_per_second: the limit for all sources together; None means no limit.
     """
     pace = BandwidthLimit(clock, bytes_per_second)
@@ -92,7 +94,8 @@ def migrate(
         if not step.atomic:
             by_source.setdefault(step.node, []).append(step)
     most = pace.share(BURST, len(by_source))
-    lanes = [_Lane(moves, tuple(primaries), transport, login, BatchSize(most)) for moves in by_source.values()]
+    new = set(without_slots)  # shared by all lanes
+    lanes = [_Lane(moves, tuple(primaries), transport, login, BatchSize(most), new) for moves in by_source.values()]
     total = sum(len(step.slots) for moves in by_source.values() for step in moves)
     while active := [lane for lane in lanes if not lane.finished]:
         _exchange(_in_turn(active), transport, pace)
@@ -144,7 +147,8 @@ class _Lane:
     Stages of a window: ``open`` (marks the slots on the target), ``mark`` (marks them on the source), ``facts`` (reads
     settings and lists keys), ``sizes`` and ``closer`` (measure keys), ``keys`` (sends them), ``list`` (lists the next
     keys). When the source has no more keys: ``take`` (the target becomes the owner), ``give`` (the source and other
-    primaries are told). ``compare`` compares a key that exists on both nodes.
+    primaries are told). ``compare`` compares a key that exists on both nodes. After a failed MIGRATE, ``ping`` checks that
+    the target still answers: otherwise every key would seem too large.
     """
 
     moves: list[MigrateSlots]
@@ -152,6 +156,7 @@ class _Lane:
     addresses: Addresses
     login: Login | None
     batch: BatchSize
+    without_slots: set[Seat]
     failed: dict[MigrateSlots, Failure] = field(default_factory=dict)
     moved: int = 0
     keys: int = 0
@@ -191,7 +196,7 @@ class _Lane:
         """The commands to send now, by node."""
         step = self.moves[0]
         if self._stage == "open":
-            self._window = [*self._left.take(WINDOW)]
+            self._window = [*self._left.take(1 if step.target in self.without_slots else WINDOW)]
             return {step.target: _set_slots(self._window, SlotMark.IMPORTING, step.node_id)}
         if self._stage == "mark":
             return {step.node: _set_slots(self._window, SlotMark.MIGRATING, step.target_id)}
@@ -206,6 +211,8 @@ class _Lane:
             return {step.node: [dump], step.target: [("ASKING",), dump]}
         if self._stage == "keys":
             return {step.node: self._migrations()}
+        if self._stage == "ping":
+            return {step.target: [("PING",)]}
         if self._stage == "list":
             return {step.node: self._list_keys()}
         hand_over = _set_slots(self._window, SlotMark.NODE, step.target_id)
@@ -218,6 +225,7 @@ class _Lane:
         """Read the replies and go to the next stage. The first answer is from the source or the target."""
         answer = answers[0]
         if self._stage == "give":
+            self.without_slots.discard(self.moves[0].target)
             return self._close_window()
         if isinstance(answer, Silence):
             return self._fail(Failure(f"{answer.seat}: {answer.detail}"))
@@ -240,6 +248,8 @@ class _Lane:
             self._take_keys(answer[len(_FACTS) :])
         elif self._stage == "list":
             self._take_keys(answer)
+        elif self._stage == "ping":
+            self._stage = "keys" if self._held else "list"
         else:
             self._stage = "give"
         return None
@@ -313,7 +323,8 @@ class _Lane:
             if slot in self._careful:
                 self._give_up(slot, too_slow(names[0], self._patience, reply.message))
             self._careful.add(slot)
-        self._stage = "keys" if self._held else "list"
+        failed = any(isinstance(reply, ReplyError) for reply in replies)
+        self._stage = "ping" if failed else "keys" if self._held else "list"
         return None if self._window else self._close_window()
 
     def _take_comparison(self, ours: Sequence[Reply], theirs: Answer) -> None:

@@ -19,7 +19,6 @@ from shardwright.model.plan import (
     ForceFullResync,
     Forget,
     Meet,
-    MigrateSlots,
     Phase,
     Replicate,
     Reset,
@@ -28,6 +27,7 @@ from shardwright.model.plan import (
 )
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots, NameOwner
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
@@ -40,6 +40,7 @@ from shardwright.modes.cluster.drained_nodes import awaiting_drain, leader_in
 from shardwright.modes.cluster.merge_views import picture
 from shardwright.modes.cluster.observation import PeerView
 from shardwright.modes.cluster.parsing import parse_peer
+from shardwright.modes.cluster.plan.open_slots import overlooks
 from shardwright.modes.cluster.replication_histories import would_resync_partially
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
@@ -313,6 +314,12 @@ def _replicating(phase: Phase, _topology: Topology, state: ClusterState) -> Unme
     return unmet
 
 
+def _owner_known(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    steps = [step for step in phase.steps if isinstance(step, NameOwner) and step.node in state.nodes]
+    late = [step for step in steps if overlooks(state.nodes[step.node], step.slot, step.owner_id)]
+    return {step.node: f"does not list {step.owner} as the owner of slot {step.slot}" for step in late}
+
+
 def _closed(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
     touched = SlotSet.of(*(slot for step in phase.steps if (slot := getattr(step, "slot", None)) is not None))
     still = [slot for slot in state.open_slots if slot.slot in touched]
@@ -376,6 +383,7 @@ _CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
     Until.WRITABLE: _writable,
     Until.TESTED: _configured,
     Until.LOADED: _loaded,
+    Until.OWNER_KNOWN: _owner_known,
     Until.CLOSED: _closed,
     Until.FAILED_OVER: _failed_over,
     Until.MOVED: _moved,

@@ -32,7 +32,7 @@ from shardwright.modes.cluster.plan.forget import forget_phase
 from shardwright.modes.cluster.plan.form import join_phases, meet_phase, prepare_phase, replicate_drained_phase
 from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.lost_shards import give_up_lost_shards_phase
-from shardwright.modes.cluster.plan.open_slots import open_slots_phase, slots_received
+from shardwright.modes.cluster.plan.open_slots import name_owners_phase, open_slots_phase, slots_received
 from shardwright.modes.cluster.plan.refusals import (
     refuse_failing_disks,
     refuse_replicas_without_keys,
@@ -97,6 +97,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     early, late = (None, closing) if handed and joining else (closing, None)
     phases = [
         announce_phase(state),
+        name_owners_phase(state),
         succeed,
         early,
         restart_idle_phase(topology, state),

@@ -18,8 +18,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from shardwright.engines.product import Capability
-from shardwright.model.plan import Configure, FinishSlot, MigrateSlots, Phase, Until, steps_of
+from shardwright.model.plan import Configure, Phase, Until, steps_of
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState, NodeState

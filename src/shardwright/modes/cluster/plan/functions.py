@@ -6,7 +6,8 @@ an existing library is never overwritten. `verify` reports the difference.
 
 from __future__ import annotations
 
-from shardwright.model.plan import AddSlots, CopyFunctions, MigrateSlots, Phase, Until
+from shardwright.model.plan import AddSlots, CopyFunctions, Phase, Until
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 

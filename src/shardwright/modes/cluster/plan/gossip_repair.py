@@ -16,8 +16,9 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Configure, Failover, Meet, MigrateSlots, Phase, PhaseKind, Replicate, Step
+from shardwright.model.plan import Configure, Failover, Meet, Phase, PhaseKind, Replicate, Step
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import PeerView
 from shardwright.modes.cluster.state import ClusterState
 

@@ -3,7 +3,7 @@
 To lose no key, the keys of the slot are counted on all primaries first. Then the first rule that fits applies:
 
 - If a primary outside the move has keys, or more than one node besides the owner, the plan fails and the user must
-  decide.
+  decide. If the target is gone, the one other primary with keys counts as its successor.
 - If another node of the move has keys besides the owner, the move is finished in its own direction. Keys are sent
   without REPLACE, so a key that exists on both nodes stops the step and is not overwritten.
 - If source and target are both marked, the move is finished, too. Clients with new keys are redirected to the target
@@ -15,21 +15,65 @@ from __future__ import annotations
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import CloseSlot, FinishSlot, Phase, Step, Until
+from shardwright.model.plan import Phase, Step, Until
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import CloseSlot, FinishSlot, NameOwner
 from shardwright.model.slots import SlotSet
+from shardwright.model.wording import count
 from shardwright.modes.cluster.observation import Role
-from shardwright.modes.cluster.state import ClusterState, OpenSlot
+from shardwright.modes.cluster.state import ClusterState, NodeState, OpenSlot
+
+
+def name_owners_phase(state: ClusterState) -> Phase | None:
+    """The phase that tells the targets of open slots who owns them; None if all know it.
+
+    A Redis node ignores news about a slot that it imports. After a failover of the source, it considers the slot
+    unserved, and rejects all clients and MIGRATE.
+    """
+    steps = tuple(
+        NameOwner(seat, slot.slot, owner.seat, owner.id)
+        for slot in state.open_slots
+        for owner in state.nodes.values()
+        if slot.slot in owner.slots
+        for seat in slot.marked
+        if overlooks(state.nodes[seat], slot.slot, owner.id)
+    )
+    return Phase("name the owners of open slots", steps, Until.OWNER_KNOWN, 60.0) if steps else None
+
+
+def overlooks(node: NodeState, slot: int, owner: NodeId) -> bool:
+    """Whether the node knows `owner` as a primary, but not as the owner of this slot."""
+    return any(peer.id == owner and peer.role is Role.PRIMARY and slot not in peer.slots for peer in node.view.peers)
 
 
 def open_slots_phase(state: ClusterState) -> Phase | None:
     """The phase that closes all open slots; None if no slot is open.
 
     Raises:
-        PlanError: ``stray-keys``: a node has keys of an open slot that its move does not explain.
+        PlanError: ``stray-keys``: a node has keys of an open slot that its move does not explain, or only a replica has
+            them.
     """
+    if stranded := stranded_keys(state):
+        raise PlanError("stray-keys", stranded[0], hint=f"{stranded[1]}  then run again: that finishes the move")
     steps = tuple(step for slot in state.open_slots for step in _close(slot, state))
     return Phase("close open slots", steps, Until.CLOSED, 60.0 + len(steps)) if steps else None
+
+
+def stranded_keys(state: ClusterState) -> tuple[str, str] | None:
+    """Find moved keys that only a replica has. Returns a message and a hint; None if there are none.
+
+    No replica takes over from a target that failed before it owned a slot. The replica deletes the keys when it copies
+    another server, such as an empty one at its primary's address.
+    """
+    marks = {target for node in state.nodes.values() for _, target in node.view.myself.migrating}
+    gone = {stranger.id for stranger in state.strangers if stranger.id in marks and not stranger.slots}
+    copies = [node for node in state.nodes.values() if node.primary_id in gone and node.view.keys]
+    if not copies:
+        return None
+    best = max(copies, key=lambda node: node.view.offset)
+    keys = count(best.view.keys, "key")
+    text = f"the target of a slot move is gone, and only its replica {best.seat} has the {keys} that already moved"
+    return text, f"run on {best.seat}: CLUSTER FAILOVER TAKEOVER"
 
 
 def slots_received(phase: Phase | None) -> dict[Seat, SlotSet]:
@@ -76,9 +120,9 @@ def _move(slot: OpenSlot, owner: Seat | None, elsewhere: list[Seat], state: Clus
         if slot.source is not None and slot.target is not None and set(holders) == {slot.source, slot.target}:
             return slot.source, slot.target
         raise _stray(slot, owner, state)
-    if len(elsewhere) > 1 or (elsewhere[0] not in slot.marked and elsewhere[0] != slot.target):
+    holder, target_gone = elsewhere[0], slot.target is None and owner in slot.marked
+    if len(elsewhere) > 1 or not (holder in slot.marked or holder == slot.target or target_gone):
         raise _stray(slot, owner, state)
-    holder = elsewhere[0]
     leaves = any(s == slot.slot for s, _ in state.nodes[holder].view.myself.migrating)
     return (holder, owner) if leaves else (owner, holder)
 

@@ -13,9 +13,11 @@ from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Plan
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS
+from shardwright.model.wording import count
 from shardwright.modes.cluster.domain_losses import owners_gone, votes_missing
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
+from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
 from shardwright.modes.cluster.topology import Topology
@@ -159,11 +161,17 @@ def _silent(topology: Topology, state: ClusterState) -> None:
     few = votes_missing(state)
     if few:
         lines.append(f"of the primaries {len(owners_gone(state))} are down: too many for a replica to be elected")
+    first = ""
+    if stranded := stranded_keys(state):
+        lines.append(stranded[0])
+        first = f"unless the target comes back with its data, first {stranded[1]}  then "
+    if state.open_slots:
+        lines.append(f"clients can miss keys of {count(len(state.open_slots), 'half-moved slot')} until a deploy ends")
     raise ServersSilent(
         f"{len(missing)} of {len(topology.nodes)} nodes did not answer:\n" + "\n".join(lines),
         len(missing),
         len(topology.nodes),
-        hint=f"bring them back: {remedies(map(silences.get, missing))}; then run the same command again"
+        hint=f"{first}bring them back: {remedies(map(silences.get, missing))}; then run the same command again"
         + (f"; at least {few} of the primaries must come back (shardwright explain majority-lost)" if few else ""),
     )
 

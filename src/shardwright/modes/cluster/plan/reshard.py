@@ -14,8 +14,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from shardwright.engines.product import Capability
 from shardwright.errors import PlanError
-from shardwright.model.plan import Hazard, MigrateSlots, Phase, Until
+from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.cluster.plan.slot_moves import Move, plan_moves

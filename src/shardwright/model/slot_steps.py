@@ -1,0 +1,65 @@
+"""The steps that move slots between primaries, or close slots that a move left open."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from shardwright.model.endpoint import NodeId
+from shardwright.model.seat import Seat
+from shardwright.model.slots import SlotSet
+
+
+@dataclass(frozen=True, slots=True)
+class NameOwner:
+    """Tell a node that imports a slot who owns it. The slot stays open, and no key moves."""
+
+    node: Seat
+    slot: int
+    owner: Seat
+    owner_id: NodeId
+
+    def __str__(self) -> str:
+        return f"tell {self.node} that {self.owner} owns slot {self.slot}"
+
+
+@dataclass(frozen=True, slots=True)
+class CloseSlot:
+    """Clear the migrating or importing state of a slot whose other node holds none of its keys."""
+
+    node: Seat
+    slot: int
+
+    def __str__(self) -> str:
+        return f"close slot {self.slot} on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
+class FinishSlot:
+    """Finish a slot migration that somebody else began: move the other keys from `node` to `target`, the new owner."""
+
+    node: Seat
+    node_id: NodeId
+    slot: int
+    target: Seat
+    target_id: NodeId
+
+    def __str__(self) -> str:
+        return f"finish moving slot {self.slot} from {self.node} to {self.target}"
+
+
+@dataclass(frozen=True, slots=True)
+class MigrateSlots:
+    """Move slots with their keys from `node` to `target`, while both serve clients.
+
+    `atomic`: use the servers' atomic slot migration, which both nodes must support; otherwise migrate key by key.
+    """
+
+    node: Seat
+    node_id: NodeId
+    target: Seat
+    target_id: NodeId
+    slots: SlotSet
+    atomic: bool
+
+    def __str__(self) -> str:
+        return f"move {len(self.slots):,} slots ({self.slots}) from {self.node} to {self.target}"

@@ -1,0 +1,99 @@
+"""One end of a move by key dies for good while slots are half moved. Its replica has its keys, but not always its marks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import pytest
+import redis
+from redis.crc import key_slot
+from tests.kit.clusters import Lab, assert_kept, fill, nodes_of, port_of
+from tests.kit.releases import releases
+from tests.kit.servers import Server
+from tests.kit.slot_moves import SHORT, assert_proved_once_calm, ends, formed, shifted, wanted
+from tests.kit.waiting import wait_for
+
+from shardwright.errors import ServersSilent
+from shardwright.model.endpoint import Endpoint
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Answer, Command
+
+pytestmark = pytest.mark.engine
+by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0"))
+
+
+class Striking:
+    """A transport that kills one end of the first MIGRATE, as soon as its replica has followed."""
+
+    def __init__(self, made: Lab, end: str) -> None:
+        self._made, self._inner, self._end = made, made.transport, end
+        self.victim: Server | None = None
+
+    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
+        answers = self._inner.ask(requests, timeout=timeout)
+        moves = [
+            (port_of(seat), int(str(c[2]))) for seat, batch in requests.items() for c in batch if c[0] == "MIGRATE"
+        ]
+        if moves and self.victim is None:
+            index = self._made.ports.index(moves[0][self._end == "target"])
+            primary, self.victim = self._made[index], self._made.servers[index]
+            offset = primary.info("replication")["master_repl_offset"]
+            wait_for(lambda: primary.info("replication")["slave0"]["offset"] >= offset, "its replica has the keys")
+            self.victim.kill()
+        return answers
+
+    def endpoint(self, seat: Seat) -> Endpoint:
+        return self._inner.endpoint(seat)
+
+    def close(self) -> None:
+        """The lab closes the inner one."""
+
+
+def replace_by_an_empty_one(made: Lab, dead: Server) -> None:
+    others = [made[n] for n, server in enumerate(made.servers) if server is not dead]
+
+    def has_failed(one: redis.Redis) -> bool:
+        return any(row["port"] == dead.port and "fail" in row["flags"] for row in nodes_of(one).values())
+
+    wait_for(lambda: all(map(has_failed, others)), "all know that it has failed")
+    (dead.directory / "nodes.conf").unlink()
+    dead.start()
+
+
+@by_key
+@pytest.mark.parametrize("end", ["source", "target"])
+def test_clients_find_all_keys_when_the_run_reports_the_silent_node(tmp_path: Path, binary: Path, end: str) -> None:
+    with formed(tmp_path, 6, binary=binary, timeout=SHORT) as made:
+        pairs = fill(made, 3000)
+        dead = made.servers[made.ports.index(ends(made)[end == "target"])]
+        made.topology = shifted(made)
+        with pytest.raises(ServersSilent, match=str(dead.port)):
+            made.converge(transport=Striking(made, end), pace=2)
+        port = next(port for port in made.ports if port != dead.port)
+        with redis.RedisCluster("127.0.0.1", port, decode_responses=True) as client:
+            assert [key for key, value in pairs.items() if client.get(key) != value] == []
+        replace_by_an_empty_one(made, dead)
+        made.converge()
+        assert_proved_once_calm(made)
+        assert_kept(made, pairs)
+
+
+@by_key
+def test_the_hint_saves_the_first_keys_of_a_new_shard(tmp_path: Path, binary: Path) -> None:
+    """Its primary owns no slot yet, so its replica does not take over."""
+    with formed(tmp_path, 8, binary=binary, timeout=SHORT) as made:
+        pairs = {key: key for key in map(str, range(400_000)) if key_slot(key.encode()) == 4096}  # it moves first
+        with redis.RedisCluster("127.0.0.1", made.ports[0]) as client:
+            client.mset_nonatomic({**pairs})
+        made.topology, striking = wanted(made.servers, 4, timeout=SHORT), Striking(made, "target")
+        with pytest.raises(ServersSilent, match="only its replica") as silent:
+            made.converge(transport=striking, pace=10)
+        ((port, command),) = re.findall(r"first run on \S+:(\d+): (.*?)  ", silent.value.hint)
+        made[made.ports.index(int(port))].execute_command(*command.split())
+        assert striking.victim is not None
+        replace_by_an_empty_one(made, striking.victim)
+        made.converge()
+        assert_proved_once_calm(made)
+        assert_kept(made, pairs)
