@@ -81,17 +81,19 @@ def test_clients_find_all_keys_when_the_run_reports_the_silent_node(tmp_path: Pa
 
 
 @by_key
-def test_the_hint_saves_the_first_keys_of_a_new_shard(tmp_path: Path, binary: Path) -> None:
-    """Its primary owns no slot yet, so its replica does not take over."""
+def test_the_first_keys_of_a_new_shard_outlive_its_primary(tmp_path: Path, binary: Path) -> None:
+    """It owns no slot yet, so a Redis replica takes over only by the command of the hint."""
     with formed(tmp_path, 8, binary=binary, timeout=SHORT) as made:
         pairs = {key: key for key in map(str, range(400_000)) if key_slot(key.encode()) == 4096}  # it moves first
         with redis.RedisCluster("127.0.0.1", made.ports[0]) as client:
             client.mset_nonatomic({**pairs})
         made.topology, striking = wanted(made.servers, 4, timeout=SHORT), Striking(made, "target")
-        with pytest.raises(ServersSilent, match="only its replica") as silent:
+        with pytest.raises(ServersSilent) as silent:
             made.converge(transport=striking, pace=10)
-        ((port, command),) = re.findall(r"first run on \S+:(\d+): (.*?)  ", silent.value.hint)
-        made[made.ports.index(int(port))].execute_command(*command.split())
+        advice = re.findall(r"first run on \S+:(\d+): (.*?)  ", silent.value.hint)
+        assert advice or made.topology.product == "valkey"
+        for port, command in advice:
+            made[made.ports.index(int(port))].execute_command(*command.split())
         assert striking.victim is not None
         replace_by_an_empty_one(made, striking.victim)
         made.converge()

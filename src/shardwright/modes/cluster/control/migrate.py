@@ -83,7 +83,7 @@ def migrate(
         login: how sources log in to targets.
         progress: is told how many slots have moved.
         primaries: primaries to notify of new owners, so that clients get fewer redirections. Errors are ignored.
-        without_slots: nodes that own no slot yet. They get one slot first: until then, no replica can replace them.
+        without_slots: nodes that own no slot yet. They get one slot first: until then, Redis can't fail them over.
         bytes_per_second: the limit for all sources together; None means no limit.
     """
     pace = BandwidthLimit(clock, bytes_per_second)

@@ -62,7 +62,7 @@ def open_slots_phase(state: ClusterState) -> Phase | None:
 def stranded_keys(state: ClusterState) -> tuple[str, str] | None:
     """Find moved keys that only a replica has. Returns a message and a hint; None if there are none.
 
-    No replica takes over from a target that failed before it owned a slot. The replica deletes the keys when it copies
+    No Redis replica takes over from a target that failed before it owned a slot. The replica deletes the keys when it copies
     another server, such as an empty one at its primary's address.
     """
     marks = {target for node in state.nodes.values() for _, target in node.view.myself.migrating}
