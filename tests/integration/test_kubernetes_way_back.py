@@ -10,6 +10,7 @@ import redis
 import yaml
 from tests.kit.environments import CANARY
 from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.kubernetes.node_ssh import ssh_to_nodes
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.ways_back import Fields, document
 
@@ -28,6 +29,7 @@ CHANGES = [
         "resources": {"requests": {"cpu": f"{n}0m"}},
         "sidecarResources": {"requests": {"cpu": f"{n}m"}},
         "access": access,
+        "adopt": {"app": f"gone-{n}"},
     }
     for n, selector, policy, access in (
         (1, ("kubernetes.io/os", "linux"), "IfNotPresent", "direct"),
@@ -41,14 +43,24 @@ STUCK = {
     "no PriorityClass": {"priorityClassName": "missing"},
 }
 """Mistakes with which a pod does not come back, by the words of Kubernetes."""
-REFUSED = {
-    "size": {"storage.size": "500Mi"},
-    "class": {"storage.storageClassName": "another"},
-    "provisioner": {"storage.provisioner": "disk.example", "storage.parameters": {"type": "fast"}},
-    "nfs": {"storage.nfs": {"server": "nfs.example", "path": "/export"}, "storage.mountOptions": ["hard"]},
-    "context": {"context": "another"},
-    "kubeconfig": {"kubeconfig": "another"},
+REFUSED: dict[str, tuple[str, Fields]] = {
+    "size": ("volume-not-resized", {"storage.size": "500Mi"}),
+    "class": ("volumes-changed", {"storage.storageClassName": "another"}),
+    "provisioner": ("volumes-changed", {"storage.provisioner": "disk.example", "storage.parameters": {"type": "fast"}}),
+    "nfs": (
+        "volumes-changed",
+        {"storage.nfs": {"server": "nfs.example", "path": "/export"}, "storage.mountOptions": ["hard"]},
+    ),
+    "local": (
+        "volumes-changed",
+        {"storage.local": "/run/node/disk", "nodes": [{"name": "nowhere", "connect": "127.0.0.1", "ssh": {"port": 1}}]},
+    ),
+    "context": ("kubeconfig-invalid", {"context": "another"}),
+    "kubeconfig": ("kubeconfig-missing", {"kubeconfig": "another"}),
+    "namespace": ("kubernetes-forbidden", {"namespace": "default"}),
+    "bundles": ("bundle-not-bundled", {"bundles": ["missing.tar.gz"]}),
 }
+"""Changes that a deploy refuses, with the code of its error."""
 
 
 @pytest.fixture(scope="module")
@@ -103,6 +115,18 @@ def test_the_fields_of_pods_are_set_changed_and_taken_out(pods: Pods) -> None:
     assert "nothing was changed" in deploy(pods, {})
 
 
+def test_nodes_are_named_and_taken_out(pods: Pods) -> None:
+    before = picture(pods)
+    account = f"--serviceaccount={pods.space}:deployer"
+    pods.kubectl("create", "clusterrolebinding", pods.space, "--clusterrole=shardwright", account)
+    with ssh_to_nodes(pods.lab, pods.directory) as ssh:
+        deploy(pods, yaml.safe_load(ssh.nodes()))
+    assert "shardwright" in pods.kubectl("get", "pods", "--output=jsonpath={.items[0].spec.nodeSelector}")
+    deploy(pods, {})
+    pods.kubectl("delete", "clusterrolebinding", pods.space)
+    assert picture(pods) == before
+
+
 @pytest.mark.parametrize("words", STUCK)
 def test_a_deploy_that_was_killed_with_a_stuck_pod_is_undone(pods: Pods, words: str) -> None:
     before = picture(pods)
@@ -122,7 +146,8 @@ def test_a_deploy_that_was_killed_with_a_stuck_pod_is_undone(pods: Pods, words: 
 @pytest.mark.parametrize("name", REFUSED)
 def test_what_can_not_change_is_refused_before_anything_is_written(pods: Pods, name: str) -> None:
     before = pods.written()
-    edit(pods, REFUSED[name])
+    error, fields = REFUSED[name]
+    edit(pods, fields)
     code, said = pods.run("deploy")
-    assert (code != 0, "hint: " in said, pods.written() == before) == (True, True, True), said
+    assert (code != 0, f"[{error}]" in said, pods.written() == before) == (True, True, True), said
     assert "nothing was changed" in deploy(pods, {})
