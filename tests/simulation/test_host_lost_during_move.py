@@ -100,14 +100,16 @@ def test_the_next_run_finishes_a_move_that_died_with_the_host(end: str, fate: st
     assert lost(cluster, KEYS) + judge(outcome.topology, cluster) == []
 
 
-def test_the_first_keys_of_a_new_shard_are_kept_although_its_replica_can_not_take_over() -> None:
-    cluster, wanted = running(THREE), quick(replace(topology(4, 1), product="redis", live=THREE.live))
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_the_first_keys_of_a_new_shard_are_kept_although_no_replica_can_take_over(replicas: int) -> None:
+    three, four = (replace(topology(shards, replicas), product="redis", live=THREE.live) for shards in (3, 4))
+    cluster, wanted = running(three), quick(four)
     first_slots = {f"k{n}": "v" for n in range(200_000) if key_slot(f"k{n}".encode()) in range(4096, 4099)}
     write(cluster, first_slots)
     for seat in sorted({*wanted.nodes} - {*cluster.seats}):
         cluster.add(seat)
     shards = read_fitted_state(wanted, cluster.transport())[0].shards
-    victim, replica = next([cluster[m] for m in s.members] for s in shards if not cluster[s.primary].peers)
+    victim, replica, *_ = next([cluster[m] for m in s.members] for s in shards if not cluster[s.primary].peers)
     with pytest.raises(ServersSilent) as silent:
         converge(wanted, RunContext(Striking(cluster, victim), cluster.clock))
     assert f"first run on {replica.seat}: CLUSTER FAILOVER TAKEOVER  " in silent.value.hint

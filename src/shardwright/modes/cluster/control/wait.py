@@ -40,7 +40,7 @@ from shardwright.modes.cluster.drained_nodes import awaiting_drain, leader_in
 from shardwright.modes.cluster.merge_views import picture
 from shardwright.modes.cluster.observation import PeerView
 from shardwright.modes.cluster.parsing import parse_peer
-from shardwright.modes.cluster.plan.open_slots import overlooks
+from shardwright.modes.cluster.plan.open_slots import misses_owner
 from shardwright.modes.cluster.replication_histories import would_resync_partially
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
@@ -316,7 +316,7 @@ def _replicating(phase: Phase, _topology: Topology, state: ClusterState) -> Unme
 
 def _owner_known(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
     steps = [step for step in phase.steps if isinstance(step, NameOwner) and step.node in state.nodes]
-    late = [step for step in steps if overlooks(state.nodes[step.node], step.slot, step.owner_id)]
+    late = [step for step in steps if misses_owner(state.nodes[step.node], step.slot, step.owner_id)]
     return {step.node: f"does not list {step.owner} as the owner of slot {step.slot}" for step in late}
 
 

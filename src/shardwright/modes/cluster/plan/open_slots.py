@@ -36,12 +36,12 @@ def name_owners_phase(state: ClusterState) -> Phase | None:
         for owner in state.nodes.values()
         if slot.slot in owner.slots
         for seat in slot.marked
-        if overlooks(state.nodes[seat], slot.slot, owner.id)
+        if misses_owner(state.nodes[seat], slot.slot, owner.id)
     )
     return Phase("name the owners of open slots", steps, Until.OWNER_KNOWN, 60.0) if steps else None
 
 
-def overlooks(node: NodeState, slot: int, owner: NodeId) -> bool:
+def misses_owner(node: NodeState, slot: int, owner: NodeId) -> bool:
     """Whether the node knows `owner` as a primary, but not as the owner of this slot."""
     return any(peer.id == owner and peer.role is Role.PRIMARY and slot not in peer.slots for peer in node.view.peers)
 
@@ -65,14 +65,15 @@ def stranded_keys(state: ClusterState) -> tuple[str, str] | None:
     No Redis replica takes over from a target that failed before it owned a slot. The replica deletes the keys when it copies
     another server, such as an empty one at its primary's address.
     """
-    marks = {target for node in state.nodes.values() for _, target in node.view.myself.migrating}
+    saved = {slot for node in state.nodes.values() for slot in node.view.stray if slot not in node.slots}
+    marks = {to for node in state.nodes.values() for slot, to in node.view.myself.migrating if slot not in saved}
     gone = {stranger.id for stranger in state.strangers if stranger.id in marks and not stranger.slots}
     copies = [node for node in state.nodes.values() if node.primary_id in gone and node.view.keys]
     if not copies:
         return None
     best = max(copies, key=lambda node: node.view.offset)
     keys = count(best.view.keys, "key")
-    text = f"the target of a slot move is gone, and only its replica {best.seat} has the {keys} that already moved"
+    text = f"the target of a slot move does not answer; its replica {best.seat} has the {keys} that already moved"
     return text, f"run on {best.seat}: CLUSTER FAILOVER TAKEOVER"
 
 

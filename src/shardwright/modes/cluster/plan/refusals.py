@@ -164,9 +164,11 @@ def _silent(topology: Topology, state: ClusterState) -> None:
     first = ""
     if stranded := stranded_keys(state):
         lines.append(stranded[0])
-        first = f"unless the target comes back with its data, first {stranded[1]}  then "
+        first = f"if the target's data is lost, first {stranded[1]}  and then "
     if state.open_slots:
-        lines.append(f"clients can miss keys of {count(len(state.open_slots), 'half-moved slot')} until a deploy ends")
+        lines.append(
+            f"clients can miss keys of {count(len(state.open_slots), 'half-moved slot')} until a deploy succeeds"
+        )
     raise ServersSilent(
         f"{len(missing)} of {len(topology.nodes)} nodes did not answer:\n" + "\n".join(lines),
         len(missing),
