@@ -149,5 +149,6 @@ def test_what_can_not_change_is_refused_before_anything_is_written(pods: Pods, n
     error, fields = REFUSED[name]
     edit(pods, fields)
     code, said = pods.run("deploy")
-    assert (code != 0, f"[{error}]" in said, pods.written() == before) == (True, True, True), said
+    assert (code != 0, "hint: " in said, pods.written() == before) == (True, True, True), said
+    assert f"[{error}]" in said
     assert "nothing was changed" in deploy(pods, {})

@@ -18,6 +18,7 @@ from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.control.refused_steps import TRIES
 from shardwright.modes.cluster.election_times import failover_limit
 from shardwright.modes.cluster.plan.open_slots import name_owners_phase, open_slots_phase
+from shardwright.modes.cluster.plan.refusals import successors
 from shardwright.modes.cluster.state import ClusterState
 
 PAUSE = 0.5
@@ -64,7 +65,7 @@ def _await_takeovers(phase: str, ends: Collection[Seat], runner: PhaseRunner) ->
         state = read_state(runner.topology, context.transport)
         owners = {stranger.id for stranger in state.strangers if stranger.slots}
         heir = next((seat for seat, node in state.nodes.items() if node.primary_id in owners), None)
-        unheard = any(node.slots & stranger.slots for stranger in state.strangers for node in state.nodes.values())
+        unheard = any(successors(state, stranger) for stranger in state.strangers)
         broken = state.open_slots and not state.nodes.keys() >= {*ends}
         if not broken or not (heir or unheard) or context.clock.now() > deadline:
             return state
