@@ -13,10 +13,10 @@ from tests.kit.clusters import Lab, assert_kept, fill, nodes_of, port_of
 from tests.kit.releases import releases
 from tests.kit.servers import Server
 from tests.kit.slot_moves import SHORT, assert_proved_once_calm, ends, formed, shifted, wanted
+from tests.kit.transports import Wrapping
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ServersSilent
-from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
 
@@ -24,11 +24,12 @@ pytestmark = pytest.mark.engine
 by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0"))
 
 
-class Striking:
+class Striking(Wrapping):
     """A transport that kills one end of the first MIGRATE, as soon as its replica has followed."""
 
     def __init__(self, made: Lab, end: str) -> None:
-        self._made, self._inner, self._end = made, made.transport, end
+        super().__init__(made.transport)
+        self._made, self._end = made, end
         self.victim: Server | None = None
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
@@ -43,12 +44,6 @@ class Striking:
             wait_for(lambda: primary.info("replication")["slave0"]["offset"] >= offset, "its replica has the keys")
             self.victim.kill()
         return answers
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        """The lab closes the inner one."""
 
 
 def replace_by_an_empty_one(made: Lab, dead: Server) -> None:

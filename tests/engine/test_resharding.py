@@ -24,7 +24,7 @@ from tests.kit.slot_moves import (
     slots_by_port,
     wanted,
 )
-from tests.kit.transports import Death, Dying, Fate, Watching
+from tests.kit.transports import Death, Dying, Fate, Watching, Wrapping
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -242,11 +242,12 @@ def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: P
         assert_no_slot_is_open(made)
 
 
-class _Killing:
+class _Killing(Wrapping):
     """A transport that kills a server at the first command that moves slots."""
 
     def __init__(self, made: Lab, victim: Server) -> None:
-        self._inner, self._victim = made.transport, victim
+        super().__init__(made.transport)
+        self._victim = victim
 
     def ask(self, requests, *, timeout):
         moving = any({"MIGRATESLOTS", "MIGRATE"} & set(map(str, c)) for batch in requests.values() for c in batch)
@@ -254,12 +255,6 @@ class _Killing:
         if moving and self._victim.process is not None:
             self._victim.kill()
         return answers
-
-    def endpoint(self, seat):
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        """The lab closes the inner one."""
 
 
 @releases("redis-8.0")

@@ -16,6 +16,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Silence
 from shardwright.ports import Transport
 
+_PLAIN_READS = frozenset({"INFO", "READONLY", "GET", "MEMORY", "DUMP", "DBSIZE", "MULTI", "EXEC"})
 _READS = frozenset(
     {
         ("CLUSTER", "MYID"),
@@ -49,14 +50,30 @@ class Fate(StrEnum):
     REPLY_LOST = "reply-lost"
 
 
-class Dying:
-    """A `ports.Transport` that wraps another one.
+class Wrapping:
+    """A `ports.Transport` that passes everything on to another one. Subclasses override `ask`."""
+
+    def __init__(self, inner: Transport) -> None:
+        self._inner = inner
+
+    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
+        return self._inner.ask(requests, timeout=timeout)
+
+    def endpoint(self, seat: Seat) -> Endpoint:
+        return self._inner.endpoint(seat)
+
+    def close(self) -> None:
+        self._inner.close()
+
+
+class Dying(Wrapping):
+    """A transport that fails at one effect.
 
     `fatal` is the number of the effect, starting at 1; 0 for no fault.
     """
 
     def __init__(self, inner: Transport, fatal: int = 0, fate: Fate = Fate.LAST) -> None:
-        self._inner = inner
+        super().__init__(inner)
         self._fatal = fatal
         self._fate = fate
         self.effects: list[tuple[Seat, tuple[Command, ...]]] = []
@@ -78,25 +95,20 @@ class Dying:
         self._inner.ask({**earlier, victim: batch[:keep]}, timeout=timeout)
         raise Death
 
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        self._inner.close()
-
 
 def reads(command: Command) -> bool:
-    return command[0] in {"INFO", "READONLY", "GET", "MEMORY", "DUMP", "DBSIZE"} or command[:2] in _READS
+    return command[0] in _PLAIN_READS or command[:2] in _READS
 
 
-class Watching:
-    """A `ports.Transport` that wraps that of a lab.
+class Watching(Wrapping):
+    """A transport that wraps that of a lab.
 
     It calls `before` and `after` with the commands of each round as text.
     """
 
     def __init__(self, made: Lab, before: Look | None = None, after: Look | None = None) -> None:
-        self._inner, self._before, self._after = made.transport, before, after
+        super().__init__(made.transport)
+        self._before, self._after = before, after
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
         commands = [
@@ -110,9 +122,6 @@ class Watching:
         if self._after:
             self._after(commands)
         return answers
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
 
     def close(self) -> None:
         """Does nothing: the lab closes its own transport."""

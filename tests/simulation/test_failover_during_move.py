@@ -13,9 +13,9 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.simulations import deploy, judge
 from tests.kit.strategies import topology
+from tests.kit.transports import Wrapping
 from tests.simulation.test_running_cluster import quick, running
 
-from shardwright.model.endpoint import Endpoint
 from shardwright.model.plan import ForceFullResync
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
@@ -28,11 +28,12 @@ MOMENTS = [n / 2000 for n in range(2, 9)]
 """Seconds between the failover and the handing over: messages take up to 2 ms."""
 
 
-class Meddling:
+class Meddling(Wrapping):
     """A transport that calls `meddle` before slots go to a new owner for the first time."""
 
     def __init__(self, cluster: FakeCluster, meddle: Callable[[], None]) -> None:
-        self._inner, self._meddle = cluster.transport(), meddle
+        super().__init__(cluster.transport())
+        self._meddle = meddle
         self.meddled = False
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
@@ -43,12 +44,6 @@ class Meddling:
             self.meddled = True
             self._meddle()
         return self._inner.ask(requests, timeout=timeout)
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        self._inner.close()
 
 
 @pytest.mark.parametrize("drained", [False, True])

@@ -12,11 +12,11 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.simulations import deploy, judge
 from tests.kit.strategies import topology
+from tests.kit.transports import Wrapping
 from tests.simulation.test_failover_during_move import THREE, lost, write
 from tests.simulation.test_running_cluster import quick, running
 
 from shardwright.errors import PlanError, ServersSilent
-from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
 from shardwright.modes.cluster.control.converge import converge
@@ -32,11 +32,12 @@ class Stopped(Exception):
     """The deploy was killed."""
 
 
-class Striking:
+class Striking(Wrapping):
     """A transport that loses a host after the first keys have moved. With `stops`, the deploy dies then, too."""
 
     def __init__(self, cluster: FakeCluster, victim: FakeServer, *, stops: bool = False) -> None:
-        self._cluster, self._inner, self._victim, self._stops = cluster, cluster.transport(), victim, stops
+        super().__init__(cluster.transport())
+        self._cluster, self._victim, self._stops = cluster, victim, stops
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
         answers = self._inner.ask(requests, timeout=timeout)
@@ -46,12 +47,6 @@ class Striking:
             if self._stops:
                 raise Stopped
         return answers
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        self._inner.close()
 
 
 def prepared(end: str, slots: int = 300) -> tuple[FakeCluster, Topology, FakeServer]:

@@ -12,9 +12,9 @@ from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.wire import Message, Peer
 from tests.kit.simulations import judge
 from tests.kit.strategies import topology
+from tests.kit.transports import Wrapping
 from tests.simulation.test_running_cluster import quick, running, writing
 
-from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.cluster.control.converge import converge
@@ -25,14 +25,15 @@ FAILOVER: Command = ("CLUSTER", "FAILOVER")
 LINK: Command = ("CLIENT", "LIST", "TYPE", "MASTER")
 
 
-class Counting:
+class Counting(Wrapping):
     """A transport that notes when manual failovers were asked for, by the cluster's clock.
 
     `blind`: who is asked for its link is silent the first time, or denies it always.
     """
 
     def __init__(self, cluster: FakeCluster, blind: str = "") -> None:
-        self._inner, self._clock = cluster.transport(), cluster.clock
+        super().__init__(cluster.transport())
+        self._clock = cluster.clock
         self.asked: list[float] = []
         self.blind = blind
 
@@ -49,12 +50,6 @@ class Counting:
                 denied = ReplyError("NOPERM this user has no permissions to run the 'client|list' command")
                 answers[endpoint] = [denied if c == LINK else r for c, r in zip(batch, answer, strict=True)]
         return answers
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        self._inner.close()
 
 
 def made(product: str) -> Topology:

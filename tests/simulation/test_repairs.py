@@ -11,10 +11,10 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import is_effect
 from tests.kit.simulations import CALM, judge, planned, servers_for
 from tests.kit.strategies import Network, networks, topology
+from tests.kit.transports import Wrapping
 from tests.simulation.test_running_cluster import quick, running
 
 from shardwright.errors import ApplyError
-from shardwright.model.endpoint import Endpoint
 from shardwright.model.plan import Configure, Failover, Meet, Phase, PhaseKind, Step, worded
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.seat import Seat
@@ -31,22 +31,16 @@ THREE = topology(3, 1)
 quickly = settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 
 
-class Wiretap:
+class Wiretap(Wrapping):
     """A transport that writes down what changes a server."""
 
     def __init__(self, cluster: FakeCluster) -> None:
-        self._inner = cluster.transport()
+        super().__init__(cluster.transport())
         self.changes: list[Change] = []
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
         self.changes += [(e, command) for e, batch in requests.items() for command in batch if is_effect([command])]
         return self._inner.ask(requests, timeout=timeout)
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        self._inner.close()
 
 
 def changes_of(phases: Sequence[Phase], wire: Wiretap) -> set[Change]:

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from tests.kit.clusters import laid_out
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.simulations import deploy, servers_for
+from tests.kit.transports import Wrapping
 
-from shardwright.model.endpoint import Endpoint
 from shardwright.model.plan import Phase, Until
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
@@ -19,11 +19,12 @@ from shardwright.modes.cluster.control.observe import read_state
 from shardwright.ports import ReplyError
 
 
-class FullDisk:
+class FullDisk(Wrapping):
     """A transport to servers of which one can't write its append-only file."""
 
     def __init__(self, cluster: FakeCluster, full: Seat) -> None:
-        self._inner, self._full = cluster.transport(), full
+        super().__init__(cluster.transport())
+        self._full = full
 
     def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
         answers = self._inner.ask(requests, timeout=timeout)
@@ -34,12 +35,6 @@ class FullDisk:
             if requests[self._full][0][0] == "DEL":  # the first write after the one that filled the disk
                 answers[self._full] = [ReplyError("MISCONF Errors writing to the AOF file")]
         return answers
-
-    def endpoint(self, seat: Seat) -> Endpoint:
-        return self._inner.endpoint(seat)
-
-    def close(self) -> None:
-        self._inner.close()
 
 
 def test_a_disk_that_cannot_be_written_is_named_and_not_called_slowness() -> None:

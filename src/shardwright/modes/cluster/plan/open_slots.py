@@ -13,6 +13,8 @@ To lose no key, the keys of the slot are counted on all primaries first. Then th
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Phase, Step, Until
@@ -22,6 +24,14 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState, OpenSlot
+
+
+@dataclass(frozen=True, slots=True)
+class StrandedKeys:
+    """Moved keys that only a replica has. `message` says where they are, and `hint` how to save them."""
+
+    message: str
+    hint: str
 
 
 def name_owners_phase(state: ClusterState) -> Phase | None:
@@ -54,13 +64,13 @@ def open_slots_phase(state: ClusterState) -> Phase | None:
             them.
     """
     if stranded := stranded_keys(state):
-        raise PlanError("stray-keys", stranded[0], hint=f"{stranded[1]}  then run again: that finishes the move")
+        raise PlanError("stray-keys", stranded.message, hint=f"{stranded.hint}  then run again: that finishes the move")
     steps = tuple(step for slot in state.open_slots for step in _close(slot, state))
     return Phase("close open slots", steps, Until.CLOSED, 60.0 + len(steps)) if steps else None
 
 
-def stranded_keys(state: ClusterState) -> tuple[str, str] | None:
-    """Find moved keys that only a replica has. Returns a message and a hint; None if there are none.
+def stranded_keys(state: ClusterState) -> StrandedKeys | None:
+    """Find moved keys that only a replica has; None if there are none.
 
     No Redis replica takes over from a target that failed before it owned a slot. The replica deletes the keys when it copies
     another server, such as an empty one at its primary's address.
@@ -74,7 +84,7 @@ def stranded_keys(state: ClusterState) -> tuple[str, str] | None:
     best = max(copies, key=lambda node: node.view.offset)
     keys = count(best.view.keys, "key")
     text = f"the target of a slot move does not answer; its replica {best.seat} has the {keys} that already moved"
-    return text, f"run on {best.seat}: CLUSTER FAILOVER TAKEOVER"
+    return StrandedKeys(text, f"run on {best.seat}: CLUSTER FAILOVER TAKEOVER")
 
 
 def slots_received(phase: Phase | None) -> dict[Seat, SlotSet]:

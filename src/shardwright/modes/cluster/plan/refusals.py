@@ -163,8 +163,8 @@ def _silent(topology: Topology, state: ClusterState) -> None:
         lines.append(f"of the primaries {len(owners_gone(state))} are down: too many for a replica to be elected")
     first = ""
     if stranded := stranded_keys(state):
-        lines.append(stranded[0])
-        first = f"if the target's data is lost, first {stranded[1]}  and then "
+        lines.append(stranded.message)
+        first = f"if the target's data is lost, first {stranded.hint}  and then "
     if state.open_slots:
         lines.append(
             f"clients can miss keys of {count(len(state.open_slots), 'half-moved slot')} until a deploy succeeds"
