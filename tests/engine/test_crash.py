@@ -8,9 +8,11 @@ import shutil
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from redis import ResponseError
 from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, text
 from tests.kit.oom_killer import kill_for_memory
 from tests.kit.releases import releases
@@ -85,17 +87,43 @@ def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) ->
 def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, binary: Path, killed: int) -> None:
     """On Redis, the new primary does not know that the slot is open, and a target without its source refuses clients."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
-        keys, source, target = [*made.write(0, 200)], made.client(0), made.client(1)
-        slot = source.execute_command("CLUSTER KEYSLOT", keys[0])
-        target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.execute_command("CLUSTER MYID"))
-        source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target.execute_command("CLUSTER MYID"))
-        source.migrate("127.0.0.1", made.first + 1, keys[:120], 0, 10_000, auth=PASSWORD)
-        wait_for(lambda: (made.client(3).dbsize(), made.client(4).dbsize()) == (80, 120), "the replicas have followed")
+        move_half_a_slot(made)
         made.kill(killed)
         assert TAKEN in made.start(killed)
         wait_for(lambda: made.agrees() and made.in_step(killed), "it follows its replica")
         made.converge()
         assert made.lost() == 0
+
+
+@releases("redis-7.0", "valkey-8.1", long=("valkey-9.1", "redis-8.0"))
+def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: Path, binary: Path) -> None:
+    """It owns no slot yet, but it has keys. It has two replicas: on Redis, one of them still follows it afterwards."""
+    with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
+        for number in (1, 0, 2, 3, 4, 5):
+            with suppress(ResponseError):  # it has heard that these slots have no owner
+                made.client(number).execute_command("CLUSTER DELSLOTSRANGE", 5461, 10922)
+        made.client(2).execute_command("CLUSTER ADDSLOTSRANGE", 5461, 10922)
+        new = text(made.client(1).execute_command("CLUSTER MYID"))
+        made.client(5).execute_command("CLUSTER REPLICATE", new)
+        wait_for(lambda: [*made.followed(1).values()].count(new) == 2, "it knows both replicas")
+        made.settle()
+        move_half_a_slot(made)
+        made.kill(1)
+        assert TAKEN in made.start(1)
+        wait_for(lambda: made.agrees() and all(map(made.in_step, (1, 4, 5))), "it follows its replica")
+        assert (made.role(1), made.client(1).dbsize()) == ("slave", 120)
+        made.converge()
+        assert made.lost() == 0
+
+
+def move_half_a_slot(made: Cluster) -> None:
+    """Write 200 keys to one slot of member 0, and move 120 of them to member 1."""
+    keys, source, target = [*made.write(0, 200)], made.client(0), made.client(1)
+    slot = source.execute_command("CLUSTER KEYSLOT", keys[0])
+    target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.execute_command("CLUSTER MYID"))
+    source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target.execute_command("CLUSTER MYID"))
+    source.migrate("127.0.0.1", made.first + 1, keys[:120], 0, 10_000, auth=PASSWORD)
+    wait_for(lambda: (made.client(3).dbsize(), made.client(4).dbsize()) == (80, 120), "the replicas have followed")
 
 
 def test_a_kill_for_lack_of_memory_and_a_majority_that_is_gone(tmp_path: Path) -> None:

@@ -129,6 +129,8 @@ def last_copy(node: NodeState, state: ClusterState) -> Iterator[Hazard]:
     old = state.by_id.get(node.primary_id) if node.primary_id else None
     if node.role is not Role.REPLICA or old is None or not old.view.keys:
         return
+    if old.role is Role.REPLICA and old.view.primary_link_up:  # its former primary is a live replica itself
+        return
     others = [n for n in state.nodes.values() if n.primary_id == old.id and n.id != node.id and n.view.primary_link_up]
     if not others:
         yield Hazard(
