@@ -66,6 +66,11 @@ def user(name: str, code: str, at: str, rules: str) -> Mutation:
     return Mutation(name, code, [f"{at} ACL SETUSER eve on {rules}"], [f"{at} ACL DELUSER eve"])
 
 
+def on_p1_in_a_slot_of_p0(command: str) -> list[str]:
+    """Commands that let `p1` run this one on the key `b`."""
+    return ["p1 CLUSTER SETSLOT 3300 IMPORTING {p0}", "p1 ASKING", f"p1 {command}", "p1 CLUSTER SETSLOT 3300 STABLE"]
+
+
 LIBRARY = "FUNCTION LOAD REPLACE '#!lua name=prices\nredis.register_function(\"price\", function() return {} end)'"
 DEFAULT = f"ACL SETUSER default reset on '>{PASSWORD}' ~* &* +@all"
 
@@ -83,6 +88,12 @@ MUTATIONS = [
         "slot-open",
         ["p1 CLUSTER SETSLOT 77 IMPORTING {p0}"],
         ["p1 CLUSTER SETSLOT 77 STABLE"],
+    ),
+    Mutation(
+        "key in a slot of another primary",
+        "keys-hidden",
+        on_p1_in_a_slot_of_p0("SET b hidden"),
+        on_p1_in_a_slot_of_p0("DEL b"),
     ),
     # Members
     Mutation(

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 from shardwright.model.secret import Secret
 from shardwright.model.slots import slot_of
@@ -54,6 +54,9 @@ def execute(s: FakeServer, session: Session, argv: list[bytes]) -> Answered:
         return arity(name)
     if s.passwords and not session.logged_in and name != "auth":
         return ReplyError("NOAUTH Authentication required.")
+    if session.queued is not None and name != "exec":
+        session.queued.append(argv)
+        return b"QUEUED"
     asking, session.asking = session.asking, False
     if spec.keys is not None:
         elsewhere = redirect(s, session, spec, argv, asking)
@@ -203,6 +206,19 @@ def _mode(name: str, value: bool) -> Callable[[FakeServer, Session, list[bytes]]
     return change
 
 
+def _multi(_s: FakeServer, session: Session, _argv: list[bytes]) -> Reply:
+    session.queued = []
+    return OK
+
+
+def _exec(s: FakeServer, session: Session, _argv: list[bytes]) -> Reply:
+    """EXEC, for commands that do not block."""
+    queued, session.queued = session.queued, None
+    if queued is None:
+        return ReplyError("ERR EXEC without MULTI")
+    return [cast("Reply", execute(s, session, argv)) for argv in queued]
+
+
 def _select(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
     refused = "DB index is out of range" if s.valkey_9 else "SELECT is not allowed in cluster mode"
     return OK if argv[1] == b"0" else ReplyError(f"ERR {refused}")
@@ -298,6 +314,8 @@ COMMANDS: dict[str, Spec] = {
     "readwrite": Spec(_mode("readonly", False), 1, 1),
     "asking": Spec(_mode("asking", True), 1, 1),
     "select": Spec(_select, 2, 2),
+    "multi": Spec(_multi, 1, 1),
+    "exec": Spec(_exec, 1, 1),
     "wait": Spec(_wait, 3, 3),
     "auth": Spec(admin.auth, 2, 3),
     "acl": Spec(admin.acl, 2),
@@ -321,6 +339,8 @@ READS: Final = frozenset(
         "readwrite",
         "asking",
         "select",
+        "multi",
+        "exec",
         "wait",
         "auth",
         "info",

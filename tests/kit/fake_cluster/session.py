@@ -16,10 +16,11 @@ class Held:
 
 @dataclass
 class Session:
-    """One client connection: whether it is logged in, and its modes."""
+    """One client connection: whether it is logged in, its modes, and the commands of its transaction."""
 
     logged_in: bool = False
     readonly: bool = False
     asking: bool = False
     waiting_since: float | None = None
     held: Held | None = None
+    queued: list[list[bytes]] | None = None

@@ -17,6 +17,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import Outcome, converge
+from shardwright.modes.cluster.control.hidden_keys import hidden_keys
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
@@ -323,7 +324,7 @@ def prove(
     extra = list(extra_findings)
     if canary and state.nodes:
         extra += check_canaries(topology, state, context.transport, context.clock)
-    extra += [*_users(topology, state, context), *_logins(topology, context)]
+    extra += [*hidden_keys(state, context.transport), *_users(topology, state, context), *_logins(topology, context)]
     extra += context.encryption_findings(_all_seats(topology))
     report = verify(topology, state, extra)
     context.progress(ProgressEvent(Moment.FINISHED if report.healthy else Moment.FAILED, "verify"))

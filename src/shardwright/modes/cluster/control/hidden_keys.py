@@ -1,0 +1,90 @@
+"""Finds keys that no client can reach, because their primary does not own their slot. Read-only.
+
+A move leaves such keys if both of its ends forget it: after ``CLUSTER SETSLOT STABLE``, or on Redis after both fail
+over. All slots are served then, and no view shows the fault.
+
+To ask every primary about every slot would be slow in a large cluster. So each primary first counts its own slots. Only
+one with keys outside these is asked about the other slots.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
+from shardwright.model.slots import ALL_SLOTS, SlotSet
+from shardwright.model.wire import Answer, Command, Silence
+from shardwright.model.wording import count
+from shardwright.modes.cluster.control.databases import count_keys, databases_in_use
+from shardwright.modes.cluster.observation import Role
+from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.ports import Transport
+
+TIMEOUT = 30.0
+"""Seconds for one exchange."""
+
+
+def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
+    """Report primaries that have keys in slots of other primaries.
+
+    It leaves out open slots, slots without an owner, and clusters whose views differ. Other checks report these.
+    """
+    if not state.agreed:
+        return
+    primaries = {seat: node for seat, node in state.nodes.items() if node.role is Role.PRIMARY and node.view.keys}
+    closed = state.covered - SlotSet.of(*(slot.slot for slot in state.open_slots))
+    for seat, outside in _count_outside(primaries, transport).items():
+        if outside == 0:
+            continue
+        foreign = closed - primaries[seat].slots
+        counts = count_keys({seat: foreign}, {seat: primaries[seat].view.load}, transport, TIMEOUT)[seat]
+        if isinstance(counts, Silence):
+            yield _uncounted(seat, counts.detail)
+        elif len(counts) < len(foreign):
+            yield _uncounted(seat, "it refuses CLUSTER COUNTKEYSINSLOT")
+        elif held := {slot: keys for slot, keys in counts.items() if keys}:
+            yield from _by_owner(seat, held, state)
+        elif outside and closed == ALL_SLOTS:  # Redis 8.8 reports 0 for slots that it does not own
+            yield _uncounted(seat, f"it has {count(outside, 'key')} there, but does not say in which slots")
+
+
+def _count_outside(primaries: Mapping[Seat, NodeState], transport: Transport) -> dict[Seat, int | None]:
+    """How many keys each primary has outside its own slots; None if it does not say."""
+    found: dict[Seat, int | None] = dict.fromkeys(sorted(primaries), 0)
+    for database, seats in databases_in_use({seat: node.view.load for seat, node in primaries.items()}, transport):
+        answers = database.ask({seat: _count_at_once(primaries[seat].slots) for seat in seats}, timeout=TIMEOUT)
+        for seat, answer in answers.items():
+            before, more = found[seat], _difference(answer)
+            found[seat] = None if before is None or more is None else before + more
+    return found
+
+
+def _count_at_once(slots: SlotSet) -> list[Command]:
+    """Count all keys, and those of each slot. In a transaction, no client writes between the counts."""
+    return [("MULTI",), ("DBSIZE",), *(("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots), ("EXEC",)]
+
+
+def _difference(answer: Answer) -> int | None:
+    """All keys, minus those of the counted slots. None if the server refused, as it does with full memory."""
+    replies = None if isinstance(answer, Silence) else answer[-1]
+    if not isinstance(replies, list):
+        return None
+    total, *by_slot = (keys if isinstance(keys, int) else 0 for keys in replies)
+    return total - sum(by_slot)
+
+
+def _by_owner(holder: Seat, counts: Mapping[int, int], state: ClusterState) -> Iterator[Finding]:
+    for owner in state.nodes.values():
+        if slots := owner.slots & SlotSet.of(*counts):
+            keys = count(sum(counts[slot] for slot in slots), "key")
+            message = f"{holder} has {keys} that no client can reach, in slots that {owner.seat} owns: {slots}"
+            mark = f"CLUSTER SETSLOT {next(iter(slots))} IMPORTING {owner.id}"
+            others = "and the same for each of the other slots; " if len(slots) > 1 else ""
+            hint = f"a restart can delete them; to keep them, run on {holder}: {mark}  {others}then deploy again"
+            yield Finding("keys-hidden", Severity.ERROR, str(holder), message, hint)
+
+
+def _uncounted(seat: Seat, why: str) -> Finding:
+    message = f"{seat} could not be checked for keys in slots of other primaries: {why}"
+    return Finding("keys-uncounted", Severity.WARNING, str(seat), message, "shardwright explain keys-uncounted")
