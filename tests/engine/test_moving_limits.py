@@ -141,6 +141,34 @@ def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tm
 
 
 @releases("redis-7.0")
+def test_a_source_that_dropped_its_keys_and_follows_the_target_gets_them_again(tmp_path: Path, binary: Path) -> None:
+    """One outcome of the test above: the source hears of its successor first, and then loses its last slot to the target.
+
+    Until it has copied the target, it still has its successor's history, and would resync with it without any key.
+    """
+    with formed(tmp_path, 6, binary=binary) as made:
+        pairs, (port, target_port) = fill(made, 600), ends(made)
+        source, target = (made[made.ports.index(end)] for end in (port, target_port))
+        heir = made[made.ports.index(source.info("replication")["slave0"]["port"])]
+        slot = next(slot for slot in slots_by_port(made)[port] if not source.cluster("countkeysinslot", slot))
+        target.config_set("repl-diskless-sync-delay", 8)  # an idle replica moves to a primary without one after 5 s
+        source.config_set("cluster-allow-replica-migration", "yes")
+        wait_for(lambda: heir.dbsize() == source.dbsize(), "the replica has all keys")
+        with heir.pipeline(transaction=True) as at_once:  # it takes over all slots but one
+            at_once.execute_command("CLUSTER DELSLOTS", slot)
+            at_once.execute_command("CLUSTER FAILOVER TAKEOVER")
+            at_once.execute()
+        wait_for(lambda: source.dbsize() == 0, "the source has heard of its successor")
+        target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.cluster("myid"))
+        target.execute_command("CLUSTER SETSLOT", slot, "NODE", target.cluster("myid"))
+        wait_for(lambda: source.info("replication").get("master_port") == target_port, "it follows the target")
+        made.converge()
+        assert_kept(made, pairs)
+        assert source.dbsize() == heir.dbsize() > 0
+        assert_proved_once_calm(made)
+
+
+@releases("redis-7.0")
 def test_a_key_whose_migrate_timed_out_and_was_done_all_the_same_is_moved(tmp_path: Path, binary: Path) -> None:
     """The target stands still while keys are under way, and takes them when the source waits no more."""
     with formed(tmp_path, 6, binary=binary) as made:

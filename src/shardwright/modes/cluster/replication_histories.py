@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from shardwright.modes.cluster.observation import Role
-from shardwright.modes.cluster.state import NodeState
+from shardwright.modes.cluster.state import ClusterState, NodeState
 
 FEW = 1_000
 """If a primary has fewer keys, replicas are not checked: the keys are counted at slightly different moments."""
@@ -25,6 +25,24 @@ def would_resync_partially(node: NodeState, primary: NodeState) -> bool:
     This happens if `primary` was its replica and continues the same history. It is wrong here, because a primary
     becomes a replica only when it has no keys left.
     """
+    return node.role is Role.PRIMARY and _continues(primary, node)
+
+
+def awaits_other_history(node: NodeState, state: ClusterState) -> bool:
+    """Whether a replica waits for a copy of another shard, and could still resync partially with its former one.
+
+    It may be a former primary that has deleted its keys. A replica can't be told to drop its history.
+    """
+    primary = state.by_id.get(node.primary_id) if node.primary_id else None
+    if primary is None or not primary.slots or node.view.primary_link_up:
+        return False
+    if node.view.history in (primary.view.history, primary.view.former_history):
+        return False
+    return any(other.slots and _continues(other, node) for other in state.nodes.values())
+
+
+def _continues(primary: NodeState, node: NodeState) -> bool:
+    """Whether `primary` has keys, and has continued the history of `node` since a failover."""
     one, other = node.view, primary.view
     follows = bool(one.history) and one.history == other.former_history and one.offset < other.former_until
-    return node.role is Role.PRIMARY and bool(other.keys) and follows
+    return bool(other.keys) and follows

@@ -41,7 +41,7 @@ from shardwright.modes.cluster.merge_views import picture
 from shardwright.modes.cluster.observation import PeerView
 from shardwright.modes.cluster.parsing import parse_peer
 from shardwright.modes.cluster.plan.open_slots import misses_owner
-from shardwright.modes.cluster.replication_histories import would_resync_partially
+from shardwright.modes.cluster.replication_histories import awaits_other_history, would_resync_partially
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.watch_first_server import SettingsTrial
@@ -296,6 +296,10 @@ def _writable(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
 
 
 def _resync_forced(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    if not phase.steps:
+        copying = [seat for seat, node in state.nodes.items() if awaits_other_history(node, state)]
+        late = "has not copied its primary (if it can't, run CLUSTER RESET HARD on it)"
+        return dict.fromkeys(copying, late) | dict.fromkeys(state.silences, "does not answer")
     steps = [
         step
         for step in phase.steps

@@ -11,6 +11,9 @@ slot. So sources run with `yes` during a move.
 Sources that give away all slots keep `no`: the node that takes their last slot is not a successor, and they would copy all
 its data. Newer Valkey versions always follow within the shard. Servers that only stay to redirect clients get `no`, too:
 somebody else made them, and the default of the engines is `yes`.
+
+A source that has followed the target gets `no` back at once. With `yes`, it would move to its successor after five seconds,
+and resync without the keys that it has deleted (see `force_full_resync`).
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from shardwright.model.plan import Configure, Phase, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
+from shardwright.modes.cluster.replication_histories import awaits_other_history
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState, NodeState
 
@@ -31,8 +35,8 @@ SETTING = "cluster-allow-replica-migration"
 def allow_replica_migration_phase(state: ClusterState, moving: Collection[Phase | None]) -> Phase | None:
     """The phase before `moving`.
 
-    It changes the setting on nodes that give away some of their slots key by key, but not all, and on those that only
-    stay to redirect clients.
+    It changes the setting on nodes that give away some of their slots key by key, but not all, and on those that must
+    not move by themselves.
     """
     given: dict[Seat, SlotSet] = {}
     for step in steps_of(moving):
@@ -40,10 +44,10 @@ def allow_replica_migration_phase(state: ClusterState, moving: Collection[Phase 
             given[step.node] = given.get(step.node, SlotSet()) | SlotSet.of(step.slot)
         elif isinstance(step, MigrateSlots) and not step.atomic:
             given[step.node] = given.get(step.node, SlotSet()) | step.slots
-    redirecting = (node for node in state.nodes.values() if node.seat.redirects and any(moving))
+    pinned = (n for n in state.nodes.values() if (n.seat.redirects and any(moving)) or awaits_other_history(n, state))
     steps = tuple(
         Configure(node.seat, SETTING, "no", temporary=True)
-        for node in redirecting
+        for node in pinned
         if node.view.settings.get(SETTING) == "yes"
     )
     steps += tuple(

@@ -61,7 +61,7 @@ def join_phases(
     replicates, hazards = _replications(topology, state, assignment)
     joins = tuple(_between_shards(topology, state, assignment))
     copying = replicates or not all(node.view.primary_link_up for node in state.nodes.values())
-    limit = 60.0 + len(topology.nodes) + (_copy_seconds(state) if copying else 0)
+    limit = 60.0 + len(topology.nodes) + (copy_seconds(state) if copying else 0)
     phases = []
     if replicates:
         until = Until.REPLICATING if joins else Until.WHOLE
@@ -103,11 +103,11 @@ def replicate_drained_phase(topology: Topology, state: ClusterState, assignment:
         primary_id = state.nodes[primary].id
         if member != primary and state.nodes[member].primary_id != primary_id:
             steps.append(Replicate(member, primary, primary_id))
-    limit = 60.0 + len(topology.nodes) + _copy_seconds(state)
+    limit = 60.0 + len(topology.nodes) + copy_seconds(state)
     return Phase("replicate", tuple(steps), Until.WHOLE, limit) if steps else None
 
 
-def _copy_seconds(state: ClusterState) -> int:
+def copy_seconds(state: ClusterState) -> int:
     """Seconds for a new replica to receive and load the largest data set."""
     return 2 * max((n.view.memory_used for n in state.nodes.values() if n.view.keys), default=0) // BYTES_A_SECOND
 
