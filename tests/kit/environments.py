@@ -30,6 +30,7 @@ class Environment:
 
     def __init__(self, directory: Path, spec: str) -> None:
         self.directory = directory
+        self._started: list[subprocess.Popen[str]] = []
         directory.mkdir(parents=True, exist_ok=True)
         (directory / "inventory.py").write_text(INVENTORY, encoding="utf-8")
         self.write(spec)
@@ -85,8 +86,14 @@ class Environment:
         """Start shardwright in the background."""
         return self._begin([str(SHARDWRIGHT), *words])
 
+    def end_runs(self) -> None:
+        """Kill background runs that a failed test has left. They would reach the next servers on the same ports."""
+        for process in self._started:
+            process.kill()
+            process.wait()
+
     def _begin(self, words: list[str]) -> subprocess.Popen[str]:
-        return subprocess.Popen(
+        process = subprocess.Popen(
             words,
             cwd=self.directory,
             env=self.environ(),
@@ -95,6 +102,8 @@ class Environment:
             stderr=subprocess.PIPE,
             text=True,
         )
+        self._started.append(process)
+        return process
 
 
 class Result:

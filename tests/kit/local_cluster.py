@@ -75,6 +75,7 @@ def claimed(directory: Path) -> Iterator[Local]:
         try:
             yield made
         finally:
+            made.end_runs()
             made.end()
 
 
