@@ -20,11 +20,12 @@ from tests.kit.slot_moves import (
     ends,
     formed,
     leaving_tag,
+    moving,
     shifted,
     slots_by_port,
     wanted,
 )
-from tests.kit.transports import Death, Dying, Fate, Watching, Wrapping
+from tests.kit.transports import Death, Dying, Fate, Watching
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -211,7 +212,7 @@ def test_an_end_that_is_killed_during_a_move_and_comes_back(tmp_path: Path, bina
         made.topology = shifted(made)
         victim = made.servers[made.ports.index(source if end == "source" else target)]
         with pytest.raises(ShardwrightError):
-            made.converge(transport=_Killing(made, victim), pace=10)
+            made.converge(transport=_killing(made, victim), pace=10)
         assert victim.process is None
         victim.start()
         wait_for(lambda: made[made.ports.index(victim.port)].info("persistence")["loading"] == 0, "it has loaded")
@@ -232,7 +233,7 @@ def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: P
         heir = made[made.ports.index(next(row["port"] for row in rows.values() if row["primary"] == lost))]
         made.topology = shifted(made)
         with pytest.raises(ShardwrightError):
-            made.converge(transport=_Killing(made, made.servers[victim]), pace=10)
+            made.converge(transport=_killing(made, made.servers[victim]), pace=10)
         wait_for(lambda: heir.info("replication")["role"] == "master", "the replica leads", 30)
         made.servers[victim].start()
         wait_for(lambda: made[victim].info("replication")["role"] == "slave", "the dead one follows it", 30)
@@ -242,19 +243,14 @@ def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: P
         assert_no_slot_is_open(made)
 
 
-class _Killing(Wrapping):
+def _killing(made: Lab, victim: Server) -> Watching:
     """A transport that kills a server at the first command that moves slots."""
 
-    def __init__(self, made: Lab, victim: Server) -> None:
-        super().__init__(made.transport)
-        self._victim = victim
+    def kill(commands: list[tuple[str, ...]]) -> None:
+        if moving(commands) and victim.process is not None:
+            victim.kill()
 
-    def ask(self, requests, *, timeout):
-        moving = any({"MIGRATESLOTS", "MIGRATE"} & set(map(str, c)) for batch in requests.values() for c in batch)
-        answers = self._inner.ask(requests, timeout=timeout)
-        if moving and self._victim.process is not None:
-            self._victim.kill()
-        return answers
+    return Watching(made, after=kill)
 
 
 @releases("redis-8.0")

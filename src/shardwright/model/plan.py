@@ -236,8 +236,8 @@ class Until(StrEnum):
     - `ANNOUNCED`: the servers announce their new addresses, and all servers they can reach have learned them.
     - `PREPARED`: the servers report the new epochs, slots and settings.
     - `INTRODUCED`: both nodes of every `Meet` know each other; every Sentinel knows all others, and all replicas.
-    - `RESYNC_FORCED`: no node of a `ForceFullResync` can resynchronise partially. Without steps: no replica can do so
-      with its former shard.
+    - `RESYNC_FORCED`: no node of a `ForceFullResync` can resynchronise partially.
+    - `COPIED`: replicas that follow another shard have copied it, so none can resynchronise with its former shard.
     - `REPLICATING`: every node of a `Replicate` reports its new primary.
     - `WHOLE`: every node is in its place, all views agree, all links are up, and every node reports the state ok.
     - `CONFIGURED`: the servers report the new settings.
@@ -267,6 +267,7 @@ class Until(StrEnum):
     PREPARED = "prepared"
     INTRODUCED = "introduced"
     RESYNC_FORCED = "resync-forced"
+    COPIED = "copied"
     REPLICATING = "replicating"
     WHOLE = "whole"
     CONFIGURED = "configured"

@@ -295,11 +295,13 @@ def _writable(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
     return _configured(phase, topology, state) or dict.fromkeys(down, "reports that the cluster is not ok")
 
 
+def _copied(_phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    copying = [seat for seat, node in state.nodes.items() if awaits_other_history(node, state)]
+    late = "has not copied its primary (if it can't, run CLUSTER RESET HARD on it)"
+    return dict.fromkeys(copying, late) | dict.fromkeys(state.silences, "does not answer")
+
+
 def _resync_forced(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
-    if not phase.steps:
-        copying = [seat for seat, node in state.nodes.items() if awaits_other_history(node, state)]
-        late = "has not copied its primary (if it can't, run CLUSTER RESET HARD on it)"
-        return dict.fromkeys(copying, late) | dict.fromkeys(state.silences, "does not answer")
     steps = [
         step
         for step in phase.steps
@@ -382,6 +384,7 @@ _CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
     Until.ANNOUNCED: _announced,
     Until.PREPARED: _prepared,
     Until.RESYNC_FORCED: _resync_forced,
+    Until.COPIED: _copied,
     Until.REPLICATING: _replicating,
     Until.CONFIGURED: _configured,
     Until.WRITABLE: _writable,

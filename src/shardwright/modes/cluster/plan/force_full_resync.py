@@ -25,7 +25,7 @@ def force_full_resync_phase(state: ClusterState, following: Iterable[Phase | Non
     """The phase before `following`, for new replicas that need a full copy but would resync partially."""
     replicates = [step for step in steps_of(following) if isinstance(step, Replicate)]
     if any(awaits_other_history(state.nodes[s.node], state) for s in replicates):
-        return Phase("wait for a full copy", (), Until.RESYNC_FORCED, 60.0 + copy_seconds(state))
+        return Phase("wait for a full copy", (), Until.COPIED, 60.0 + copy_seconds(state))
     steps = tuple(
         ForceFullResync(s.node, s.primary)
         for s in replicates
