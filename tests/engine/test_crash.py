@@ -9,6 +9,7 @@ import signal
 import subprocess
 import time
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -114,6 +115,30 @@ def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: P
         assert (made.role(1), made.client(1).dbsize()) == ("slave", 120)
         made.converge()
         assert made.lost() == 0
+
+
+@releases("valkey-8.1", long=("valkey-9.1",))
+@pytest.mark.parametrize("kept", [SNAPSHOTS, replace(EVERYSEC, fsync="always")], ids=["snapshots", "always"])
+def test_a_replaced_target_does_not_win_its_slots_back(tmp_path: Path, binary: Path, kept: Persistence) -> None:
+    """The move was finished without it. With its old marks, Valkey takes a new epoch if it hears from the source first."""
+    with cluster(tmp_path / "host", binary, kept) as made:
+        move_half_a_slot(made)
+        source, heir, nodes = made.client(0), made.client(4), made.data(1) / "nodes.conf"
+        made.kill(1)
+        heir.execute_command("CLUSTER FAILOVER TAKEOVER")
+        wait_for(lambda: len(made.followed(0)) == 2, "the source knows the new primary")
+        slot, heir_id = source.execute_command("CLUSTER KEYSLOT", "{a0}"), heir.execute_command("CLUSTER MYID")
+        heir.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.execute_command("CLUSTER MYID"))
+        source.migrate("127.0.0.1", made.first + 4, source.keys(), 0, 10_000, auth=PASSWORD)
+        for end in (heir, source):
+            end.execute_command("CLUSTER SETSLOT", slot, "NODE", heir_id)
+        made.write(4, 100, confirmed=False)
+        assert "-<-" in nodes.read_text()
+        assert made.made.guard("ready", str(made.first + 1)).returncode == 0
+        assert "-<-" not in nodes.read_text()
+        made.start(1)
+        wait_for(lambda: made.role(1) == "slave" and made.in_step(1), "it follows its successor")
+        assert (made.lost(), heir.dbsize(), made.client(1).dbsize()) == (0, 300, 300)
 
 
 def move_half_a_slot(made: Cluster) -> None:

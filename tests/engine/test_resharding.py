@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from dataclasses import replace
 from pathlib import Path
@@ -235,6 +236,8 @@ def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: P
         with pytest.raises(ShardwrightError):
             made.converge(transport=_killing(made, made.servers[victim]), pace=10)
         wait_for(lambda: heir.info("replication")["role"] == "master", "the replica leads", 30)
+        nodes = made.servers[victim].directory / "nodes.conf"
+        nodes.write_text(re.sub(r" \[\d+-<-\w+]", "", nodes.read_text()))  # as the guard does: see test_crash.py
         made.servers[victim].start()
         wait_for(lambda: made[victim].info("replication")["role"] == "slave", "the dead one follows it", 30)
         made.converge()
