@@ -28,9 +28,9 @@ from shardwright.modes.cluster.control import drill as drilling
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.drill import Drill
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.control.drill_writes import TTL
-from shardwright.modes.replication.control.write_accounting import Client, MemberClient
-from shardwright.modes.replication.drill_findings import drill_findings
+from shardwright.modes.drills.control.write_accounting import Client, MemberClient
+from shardwright.modes.drills.control.writers import TTL
+from shardwright.modes.drills.findings import drill_findings
 from shardwright.modes.run_context import RunContext
 
 from .common import BenchmarkError, Spread, load, save, table, write_section

@@ -50,8 +50,8 @@ READS = {
 KEYS = frozenset({"APPEND", "DEL", "GETDEL", "GETSET", "INCR", "MSET", "SET", "SETEX", "UNLINK"})
 MEASURING = {
     "modes/cluster/control/canary_keys.py",
-    "modes/replication/control/drill_writes.py",
-    "modes/replication/control/write_accounting.py",
+    "modes/drills/control/writers.py",
+    "modes/drills/control/write_accounting.py",
     "modes/sentinel/control/single_writer.py",
 }
 """Write keys of their own and remove them: measurements, not steps."""

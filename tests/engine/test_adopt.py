@@ -17,7 +17,7 @@ from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.undeclared_seats import AnnouncedAddresses
-from shardwright.app.adopted_spec import first_plan, with_seats
+from shardwright.app.adopt.adopted_spec import first_plan, with_seats
 from shardwright.app.environment import topology_of
 from shardwright.frontends.cli import main
 from shardwright.modes.cluster.control.discover import discover

@@ -30,10 +30,10 @@ from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app import copy_backup
+from shardwright.app.backup import second_copy as copy_backup
+from shardwright.backups.control.restore_keys import StreamKeyWriter
+from shardwright.backups.control.snapshot_server import SEAT, loaded_snapshot
 from shardwright.platforms.hosts.control.send_set import archive
-from shardwright.storage.control.restore_keys import StreamKeyWriter
-from shardwright.storage.control.snapshot_server import SEAT, loaded_snapshot
 
 pytestmark = pytest.mark.engine
 RESTORE = ("restore", "--allow", "serves-partial-data")
@@ -47,7 +47,7 @@ end
 """
 THROW_AWAY = """
 import pathlib, sys, time
-from shardwright.storage.control.snapshot_server import SnapshotServer
+from shardwright.backups.control.snapshot_server import SnapshotServer
 with SnapshotServer(*map(pathlib.Path, sys.argv[1:])) as server:
     print(server._path, flush=True)
     time.sleep(60)

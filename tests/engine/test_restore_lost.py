@@ -18,13 +18,13 @@ from tests.kit.waiting import wait_for
 from shardwright.app.deploy import deploy
 from shardwright.app.environment import load
 from shardwright.app.platforms import open_platform
-from shardwright.app.restore_lost import prepare
+from shardwright.app.restore.lost_shards import prepare
 from shardwright.app.session import Options, Session
+from shardwright.backups.control.restore_keys import HiddenKeyWriter
 from shardwright.errors import ShardwrightError
 from shardwright.model.plan import Phase
 from shardwright.model.run import Command
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
-from shardwright.storage.control.restore_keys import HiddenKeyWriter
 
 pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("short_ban")]
 KEYS = {f"k{n}": f"v{n}" for n in range(100)}

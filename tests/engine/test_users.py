@@ -28,8 +28,8 @@ from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progr
 from shardwright.model.report import Report
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.run import form_and_verify, verify_only
-from shardwright.modes.replication.control.password_rotation import Rotation
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.spec.load import loads
 from shardwright.spec.model import Security, UserSpec
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from tests.kit.specs import SPECS, blueprint_of
 
-from shardwright.platforms.hosts.blueprint import Blueprint, PackageSource
+from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
 
 GOLDEN = Path(__file__).parent / "blueprint"
 

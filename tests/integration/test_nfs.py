@@ -18,15 +18,15 @@ from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.network import network_of
 
 from shardwright.app.environment import load
-from shardwright.platforms.hosts.change_script import BatchResult, batch_script, read_result
-from shardwright.platforms.hosts.changes import Stage, changes
+from shardwright.platforms.hosts.changes.change_script import BatchResult, batch_script, read_result
+from shardwright.platforms.hosts.changes.plan import Stage, changes
 from shardwright.platforms.hosts.control.check_storage import measure
 from shardwright.platforms.hosts.control.host_access import HostAccess
 from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.host_questions import look_script
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.state import HostState
-from shardwright.platforms.hosts.storage_verdict import judge
+from shardwright.platforms.hosts.state.host_questions import look_script
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.storage.verdict import judge
 from shardwright.spec.model import ServiceManager
 from shardwright.spec.mounts import StorageUse
 

@@ -13,7 +13,7 @@ from tests.kit.lab.guest import Guest, own_kernel
 from tests.kit.lab.network import network_of
 
 from shardwright.app.environment import load
-from shardwright.platforms.hosts.changes import Stage
+from shardwright.platforms.hosts.changes.plan import Stage
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(2400)]
 

@@ -19,16 +19,16 @@ from tests.kit.lab.network import network_of
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
-from shardwright.app import remount
 from shardwright.app.environment import load
+from shardwright.app.hosts import remount
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError
 from shardwright.model.run import Command
-from shardwright.platforms.hosts.changes import Stage
+from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.host_access import HostAccess
 from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.spec.model import HostSpec
 
 __all__ = ["nfs"]

@@ -22,7 +22,7 @@ from tests.kit.environments import CANARY, Result, client
 from tests.kit.local_cluster import Local, read_until
 from tests.kit.waiting import wait_for
 
-from shardwright.platforms.hosts.preflight import LEAST_FREE_KIB
+from shardwright.platforms.hosts.state.preflight import LEAST_FREE_KIB
 
 __all__ = ["local"]
 pytestmark = pytest.mark.engine

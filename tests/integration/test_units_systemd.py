@@ -17,10 +17,10 @@ from tests.kit.waiting import wait_for
 from shardwright.app.environment import topology_of
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.processes import processes
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.build_blueprint import blueprint
+from shardwright.platforms.hosts.blueprint.build import blueprint
+from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.bundle.lookup import default_bundle, facts_of
-from shardwright.platforms.hosts.engine_source import engine_install
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security, ServiceManager
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]

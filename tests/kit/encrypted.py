@@ -26,9 +26,9 @@ from shardwright.model.report import Report
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.run import RunResult, form_and_verify, verify_only
-from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal
-from shardwright.modes.replication.control.tls_change import TlsChange
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
+from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.spec.tls_model import Tls
 
 OFFSET = 20_000

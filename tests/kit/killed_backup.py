@@ -40,11 +40,11 @@ _OF_SEEDS = {("CLUSTER", word) for word in ("ADDSLOTSRANGE", "MEET", "RESET", "R
 def watch(fatal: int, pattern: str, moment: str, victim: str) -> None:
     """Number the effects of this process."""
     from shardwright.adapters.resp import RespTransport
+    from shardwright.backups.control.copy_shard import ShardCopier
+    from shardwright.backups.control.restore_keys import HiddenKeyWriter, StreamKeyWriter
     from shardwright.modes.cluster.control import run
     from shardwright.platforms.hosts.control.host_access import HostAccess
     from shardwright.platforms.hosts.control.seed_files import SeedFiles
-    from shardwright.storage.control.copy_shard import ShardCopier
-    from shardwright.storage.control.restore_keys import HiddenKeyWriter, StreamKeyWriter
 
     numbers = count(1)
     lost = "allow=loses-shard" in sys.argv

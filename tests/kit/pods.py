@@ -16,7 +16,7 @@ import redis
 from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesLab
 
-from shardwright.app.engine_image import build_image
+from shardwright.app.project.engine_image import build_image
 
 SPEC = """\
 name: cache

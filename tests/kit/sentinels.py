@@ -25,8 +25,8 @@ from shardwright.model.login import Login
 from shardwright.model.process import SERVER, Home, Process, beside
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.modes.replication.control.password_rotation import Rotation
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.ports import Transport
 from shardwright.rendering import render
 from shardwright.server.start_lines import start_lines

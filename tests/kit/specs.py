@@ -9,10 +9,10 @@ from shardwright.engines import Role
 from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.processes import processes
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.build_blueprint import blueprint
+from shardwright.platforms.hosts.blueprint.build import blueprint
+from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
-from shardwright.platforms.hosts.engine_source import engine_install
 from shardwright.spec.model import (
     ClusterSpec,
     Domain,

@@ -19,7 +19,7 @@ from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.report import Finding, Report
 from shardwright.modes.cluster.control import drill as drilling
 from shardwright.modes.cluster.control.drill import Drill, drill
-from shardwright.modes.replication.control import drill_writes
+from shardwright.modes.drills.control import writers as drill_writes
 from shardwright.modes.run_context import RunContext
 
 

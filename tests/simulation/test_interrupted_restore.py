@@ -10,8 +10,8 @@ from tests.kit.simulations import deploy, servers_for
 from tests.kit.specs import lab
 
 from shardwright.app.environment import Environment, topology_of
-from shardwright.app.rebuild import is_restored
-from shardwright.app.restore import plan_restore
+from shardwright.app.restore.keys import plan_restore
+from shardwright.app.restore.rebuild import is_restored
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet

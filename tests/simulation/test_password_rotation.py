@@ -23,8 +23,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.control.run import RunResult, form_and_verify, preview_plan, verify_only
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.password_rotation import Rotation
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.spec.model import Security
 
 OLD, NEW, THIRD = "old pässword 'quoted'", 'new "password" ü\\', "somebody else's password"

@@ -1,6 +1,6 @@
 """The use case `deploy`: makes running servers match the spec, and verifies them. Also `apply` of the command line.
 
-Hosts come first: see `app.configure_host`. The checks before the first file is written are also here.
+Hosts come first: see `app.hosts.configure_host`. The checks before the first file is written are also here.
 `check_saved_plan` refuses a plan that no longer fits. `prepare_running_servers` checks that running servers accept the
 new settings and the new password.
 """
@@ -29,7 +29,7 @@ def deploy(session: Session) -> Done:
 
     def work(context: RunContext, told: Iterable[Finding]) -> RunResult:
         if (source := session.options.lost_from) is not None:
-            from shardwright.app.restore_lost import restore_lost  # most deploys don't need its imports
+            from shardwright.app.restore.lost_shards import restore_lost  # most deploys don't need its imports
 
             told = (*told, *restore_lost(session, context, source))
             context = replace(context, allowed={*context.allowed} - {"loses-shard"})  # else it would be served empty

@@ -31,7 +31,7 @@ from shardwright.spec import model as spec_model
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
 
 if TYPE_CHECKING:
-    from shardwright.platforms.hosts.host_blueprints import HostBlueprints
+    from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 
 SEATS: Mapping[spec_model.Platform, Callable[[ClusterSpec], tuple[Seat, ...]]] = {
     spec_model.Platform.HOSTS: seats_of,
@@ -110,7 +110,7 @@ class Environment:
     @cached_property
     def blueprints(self) -> HostBlueprints:
         """The packages, files and services that each host needs."""
-        from shardwright.platforms.hosts.host_blueprints import HostBlueprints  # pods don't need its imports
+        from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints  # pods don't need its imports
 
         return HostBlueprints(self.spec, self.mode.processes, self.certificates)
 

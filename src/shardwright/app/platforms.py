@@ -41,12 +41,12 @@ def open_platform(
     """
     match environment.spec.platform:  # each case imports only its own platform, to save time
         case spec_model.Platform.HOSTS:
-            from shardwright.app.hosts_over_ssh import servers_platform
+            from shardwright.app.hosts.hosts_over_ssh import servers_platform
 
             with servers_platform(environment, lock=lock, restart=restart, checks_hosts=checks_hosts, say=say) as hosts:
                 yield environment, hosts
         case spec_model.Platform.KUBERNETES:
-            from shardwright.app.kubernetes_platform import open_pods
+            from shardwright.app.kubernetes.platform import open_pods
 
             with open_pods(environment, lock=lock, restart=restart, creates_pods=creates_pods, allowed=allowed) as pods:
                 yield pods

@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from shardwright.app.environment import Environment
-from shardwright.app.kubernetes_platform import open_pods
+from shardwright.app.kubernetes.platform import open_pods
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import missing_consent

@@ -34,17 +34,17 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.mode import Mode, RunResult
-from shardwright.modes.replication.control.password_rotation import Rotation
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.platforms.platform import Platform
 from shardwright.ports import RequireLock, Transport, no_lock
 from shardwright.report import files as report_files
 from shardwright.report import ledger
 
 if TYPE_CHECKING:
-    from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal
-    from shardwright.modes.replication.control.tls_change import TlsChange
-    from shardwright.storage.control.set_reader import SetReader
+    from shardwright.backups.control.set_reader import SetReader
+    from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
+    from shardwright.modes.security.control.tls_change import TlsChange
 
 CONNECT_SECONDS = 15.0
 
@@ -241,7 +241,7 @@ class Session:
         certificates, tls = self.environment.certificates, self.environment.spec.tls
         if certificates is None or tls is None or self.tls is None:
             return None
-        from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal  # slow to import
+        from shardwright.modes.security.control.certificate_renewal import CertificateRenewal  # slow to import
 
         return CertificateRenewal(
             certificates, self.tls.served, transport, RealClock(), self.platform.writes_files, tls=tls
@@ -252,7 +252,7 @@ class Session:
         if self.environment.spec.kubernetes is not None:
             return None
         assert isinstance(transport, RespTransport)
-        from shardwright.modes.replication.control.tls_change import TlsChange
+        from shardwright.modes.security.control.tls_change import TlsChange
 
         served = self.tls.served if self.tls is not None else None
         wanted = self.environment.blueprints.configurations

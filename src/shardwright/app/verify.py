@@ -19,7 +19,7 @@ def verify(session: Session) -> Done:
     """
     spec = session.environment.spec
     if spec.backup is not None:
-        from shardwright.app.recovery import recovery_findings  # rarely needed
+        from shardwright.app.backup.recovery import recovery_findings  # rarely needed
 
         session.found += recovery_findings(spec.name, spec.backup)
 

@@ -12,13 +12,13 @@ from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
-from shardwright.modes.replication.control.password_rotation import Rotation
+from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.ports import BusProber, Clock, RequireLock, Supervisor, Transport, no_lock
 from shardwright.spec.model import Security
 
 if TYPE_CHECKING:
-    from shardwright.modes.replication.control.certificate_renewal import CertificateRenewal
-    from shardwright.modes.replication.control.tls_change import TlsChange
+    from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
+    from shardwright.modes.security.control.tls_change import TlsChange
 
 
 @dataclass(frozen=True, slots=True)

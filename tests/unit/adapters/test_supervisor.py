@@ -15,11 +15,11 @@ from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.blueprint import Instance
+from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.bootstrap import CHANGE, COMMAND, script_input
+from shardwright.platforms.hosts.changes.restarts import last_line_script
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
-from shardwright.platforms.hosts.restarts import last_line_script
 from shardwright.ports import Shell
 from shardwright.spec.load import load_with_warnings
 from shardwright.spec.model import HostSpec, ServiceManager

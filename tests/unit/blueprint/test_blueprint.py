@@ -15,9 +15,9 @@ from shardwright.app.environment import topology_of
 from shardwright.errors import SpecError
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.processes import processes
-from shardwright.platforms.hosts.blueprint import Blueprint, BundleSource
-from shardwright.platforms.hosts.build_blueprint import blueprint
-from shardwright.platforms.hosts.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.build import blueprint
+from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
 from shardwright.spec.model import ClusterSpec, HostSpec, Paths, Persistence, Security, ServiceManager, Ssh
 from shardwright.spec.mounts import MountSpec
 

@@ -12,9 +12,9 @@ from tests.kit.specs import BUNDLE, lab, local, staging
 from shardwright.app.environment import topology_of
 from shardwright.model.process import Home, Process, ProcessFile
 from shardwright.modes.cluster.processes import processes
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.build_blueprint import blueprint
-from shardwright.platforms.hosts.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.build import blueprint
+from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.spec.model import ClusterSpec, ServiceManager
 
 

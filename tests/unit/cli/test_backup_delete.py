@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from shardwright.backups.control.backup_directory import delete_old_sets
+from shardwright.backups.manifest import to_json
 from shardwright.frontends.cli import main
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.storage.control.backup_directory import delete_old_sets
-from shardwright.storage.manifest import to_json
 
 EMPTY = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 """The SHA-256 of an empty file."""

@@ -13,8 +13,8 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
-from shardwright.app.backup_schedule import scheduled_arguments
-from shardwright.app.recovery import observe
+from shardwright.app.backup.recovery import observe
+from shardwright.app.backup.schedule import scheduled_arguments
 from shardwright.errors import ObservationError
 from shardwright.frontends.cli import main
 
@@ -88,7 +88,9 @@ def test_a_directory_that_hangs_does_not_hang_verify() -> None:
 
 
 def test_a_drill_has_failed_when_it_is_killed_and_not_while_it_runs() -> None:
-    drill = "from shardwright.app.recovery import Path, _running\nwith _running('cache', Path()): input('runs\\n')"
+    drill = (
+        "from shardwright.app.backup.recovery import Path, _running\nwith _running('cache', Path()): input('runs\\n')"
+    )
     with subprocess.Popen([sys.executable, "-c", drill], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"runs\n"

@@ -9,8 +9,9 @@ import click
 import pytest
 from click.testing import CliRunner, Result
 
-from shardwright.app import engine_cli, find_environment
+from shardwright.app import engine_cli
 from shardwright.app.connect import ClientEndpoint
+from shardwright.app.project import find_environment
 from shardwright.frontends.cli import main
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from shardwright.app import new_project
+from shardwright.app.project import files as new_project
 
 
 def test_a_venv_inside_the_directory_is_not_taken_for_the_project(

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 from tests.unit.cluster.discovered import SIX, Member, state_of
 
+from shardwright.backups.sources import copy_step
 from shardwright.errors import PlanError
 from shardwright.model.backup import CopyShard
 from shardwright.model.seat import Seat
@@ -14,7 +15,6 @@ from shardwright.modes.cluster.settled_shards import settled_shards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.server.load import ServerLoad
-from shardwright.storage.sources import copy_step
 
 TOPOLOGY = Topology(
     "test", tuple(Shard(f"shard-{n + 1}", (SIX[n].seat, SIX[n + 3].seat), 5_461) for n in range(3)), spread="none"

@@ -9,7 +9,7 @@ import pytest
 from tests.kit import sample_reports
 from tests.unit.cluster.discovered import SIX, Member, defaults, discovered, state_of
 
-from shardwright.app.adopted_spec import adopted_spec
+from shardwright.app.adopt.adopted_spec import adopted_spec
 from shardwright.app.environment import topology_of
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.start_state import StartState

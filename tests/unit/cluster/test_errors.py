@@ -12,7 +12,7 @@ from shardwright.errors import ApplyError, PlanError, Problem, SpecError, merged
 
 SRC = Path(__file__).resolve().parents[3] / "src" / "shardwright"
 CLAIM = re.compile(r"nothing (more )?was (changed|contacted|touched|done)")
-COUNTING = {"errors.py", "report/text.py", "app/adopt.py"}
+COUNTING = {"errors.py", "report/text.py", "app/adopt/cluster.py"}
 """Where the claim comes from what was counted; `adopt` speaks of a cluster to which it sends nothing that changes it."""
 
 

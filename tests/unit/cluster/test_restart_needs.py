@@ -12,7 +12,7 @@ from shardwright.model.start_state import StartState
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.restart_needs import (
+from shardwright.modes.settings.restart_needs import (
     dropped_settings,
     reasons_by_host,
     reasons_by_view,

@@ -10,7 +10,7 @@ import pytest
 from shardwright.model.certificates import Certificates
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.served_certificates import findings, load_phases, outdated
+from shardwright.modes.security.served_certificates import findings, load_phases, outdated
 from shardwright.server.certificates import current_time, new_ca, new_leaf
 
 NOW = current_time()

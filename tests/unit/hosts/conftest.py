@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from shardwright.app.environment import Environment, load
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
 from shardwright.spec.model import ServiceManager
 
 DATA = Path(__file__).parent / "data"

@@ -12,9 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from shardwright.platforms.hosts import bootstrap, change_script, host_questions
-from shardwright.platforms.hosts.blueprint import Blueprint, Directory, File, KernelSetting
-from shardwright.platforms.hosts.changes import Change, Stage
+from shardwright.platforms.hosts import bootstrap
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, File, KernelSetting
+from shardwright.platforms.hosts.changes import change_script
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.state import host_questions
 
 SHELLS = [name for name in ("dash", "bash", "busybox") if shutil.which(name)]
 

@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from shardwright.platforms.hosts.actions import InstallPackages, StartInstances
-from shardwright.platforms.hosts.blueprint import Blueprint, File, Mount
-from shardwright.platforms.hosts.changes import Stage, changes
-from shardwright.platforms.hosts.state import DataState, HostState, KernelState, PathState
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Mount
+from shardwright.platforms.hosts.changes.actions import InstallPackages, StartInstances
+from shardwright.platforms.hosts.changes.plan import Stage, changes
+from shardwright.platforms.hosts.state.model import DataState, HostState, KernelState, PathState
 from shardwright.server.appendonly import with_appendonly
 
 CONFIG = "/etc/shardwright/captured/6379.conf"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.unit.hosts.test_change_script import sh
 
-from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.state.host_questions import script_text
 
 __all__ = ["sh"]
 

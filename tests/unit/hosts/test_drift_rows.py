@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.drift_rows import edited_configs, rows
-from shardwright.platforms.hosts.state import HostState, KernelState, PathState, UnitState
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.state.drift_rows import edited_configs, rows
+from shardwright.platforms.hosts.state.model import HostState, KernelState, PathState, UnitState
 
 
 def said(blueprint: Blueprint, state: HostState) -> set[tuple[str, str, str]]:

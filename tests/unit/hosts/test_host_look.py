@@ -20,8 +20,8 @@ import pytest
 from shardwright.app.environment import Environment
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts import bootstrap, host_questions, preflight
-from shardwright.platforms.hosts.blueprint import (
+from shardwright.platforms.hosts import bootstrap
+from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
     BundleSource,
     Directory,
@@ -30,8 +30,9 @@ from shardwright.platforms.hosts.blueprint import (
     Instance,
     KernelSetting,
 )
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.state import host_questions, preflight
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
 from shardwright.spec.model import ServiceManager
 
 SHELLS = [name for name in ("dash", "bash", "busybox") if shutil.which(name)]

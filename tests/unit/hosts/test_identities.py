@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 from tests.unit.cluster.captured import VERSIONS, nodes
 
-from shardwright.app.nodes_conf_copies import check_restore
+from shardwright.app.hosts.nodes_conf_copies import check_restore
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import NodeView
-from shardwright.platforms.hosts.blueprint import Instance
-from shardwright.platforms.hosts.nodes_conf import RestoreIdentity
+from shardwright.platforms.hosts.blueprint.model import Instance
+from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity
 
 
 @pytest.fixture(params=VERSIONS)

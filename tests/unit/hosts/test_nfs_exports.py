@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from shardwright.errors import PlanError
-from shardwright.platforms.hosts.nfs_exports import exports_of
+from shardwright.platforms.hosts.storage.nfs_exports import exports_of
 from shardwright.spec.load import loads
 
 SPEC = """\

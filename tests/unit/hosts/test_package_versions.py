@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.state.host_questions import script_text
 
 pytestmark = pytest.mark.skipif(not shutil.which("dpkg"), reason="it needs dpkg to compare versions")
 

@@ -8,12 +8,12 @@ import pytest
 
 from shardwright.app.environment import Environment
 from shardwright.errors import ShardwrightError
-from shardwright.platforms.hosts import preflight
-from shardwright.platforms.hosts.blueprint import Blueprint, Directory, PackageSource
-from shardwright.platforms.hosts.host_warnings import clock_skew, host_warnings
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.state import DiskState, HostState, PathState, ProcessState
-from shardwright.platforms.hosts.unnamed_servers import removal_refusals
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, PackageSource
+from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state.host_warnings import clock_skew, host_warnings
+from shardwright.platforms.hosts.state.model import DiskState, HostState, PathState, ProcessState
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
 from shardwright.spec.model import ServiceManager
 
 
@@ -219,7 +219,7 @@ def test_clocks_that_slow_looks_make_seem_apart_are_no_warning() -> None:
 
 
 def test_the_packages_of_enterprise_linux(blueprint: Blueprint, bare: HostState) -> None:
-    from shardwright.platforms.hosts.changes import packages_for
+    from shardwright.platforms.hosts.changes.plan import packages_for
 
     state = replace(bare, os_id="rocky", os_like="rhel centos fedora")
     assert isinstance(blueprint.engine.source, PackageSource)

@@ -8,11 +8,11 @@ import pytest
 
 from shardwright.app.environment import Environment
 from shardwright.errors import ShardwrightError
-from shardwright.platforms.hosts import preflight
-from shardwright.platforms.hosts.blueprint import Blueprint, BundleSource, Mount
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.refused_changes import product_switches
-from shardwright.platforms.hosts.state import DataState, HostState, MountState
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Mount
+from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state.model import DataState, HostState, MountState
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.state.refused_changes import product_switches
 
 BUNDLE = BundleSource("a.tar", "0" * 64, "/opt/shardwright/valkey-9", "/opt/shardwright/captured/current", "")
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from tests.unit.hosts.test_change_script import sh
 
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.host_questions import script_text
-from shardwright.platforms.hosts.removal import Removal, removals
-from shardwright.platforms.hosts.state import HostState, PathState
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.changes.removal import Removal, removals
+from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.state.model import HostState, PathState
 
 __all__ = ["sh"]
 

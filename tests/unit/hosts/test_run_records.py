@@ -18,7 +18,7 @@ from shardwright.model.plan import Meet, Phase, Until
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.state.model import HostState
 
 H1, H2 = Seat("h1:6379", "h1"), Seat("h2:6379", "h2")
 

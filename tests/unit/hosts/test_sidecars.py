@@ -8,11 +8,11 @@ import pytest
 from tests.kit.specs import blueprint_of, staging
 
 from shardwright.model.secret import Secret
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.changes import changes
-from shardwright.platforms.hosts.removal import removals
-from shardwright.platforms.hosts.sidecars import program_refusals
-from shardwright.platforms.hosts.state import HostState, PathState
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.blueprint.sidecars import program_refusals
+from shardwright.platforms.hosts.changes.plan import changes
+from shardwright.platforms.hosts.changes.removal import removals
+from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.spec.sidecars import EXPORTER, Listen, Sidecar
 
 SERVICE = "shardwright-staging-server-exporter@9121.service"

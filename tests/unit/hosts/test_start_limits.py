@@ -11,10 +11,10 @@ import yaml
 from tests.unit.hosts.conftest import DATA
 
 from shardwright.app.environment import load
-from shardwright.platforms.hosts.actions import StartInstances
-from shardwright.platforms.hosts.batch_limits import batch_timeout
-from shardwright.platforms.hosts.change_script import batch_script
-from shardwright.platforms.hosts.changes import Change, Stage
+from shardwright.platforms.hosts.changes.actions import StartInstances
+from shardwright.platforms.hosts.changes.batch_limits import batch_timeout
+from shardwright.platforms.hosts.changes.change_script import batch_script
+from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.spec.model import ServiceManager
 
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
 from shardwright.spec.model import ServiceManager
 
 

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 from tests.unit.hosts.test_change_script import sh
 
-from shardwright.platforms.hosts.blueprint import Blueprint, Mount
-from shardwright.platforms.hosts.change_script import batch_script
-from shardwright.platforms.hosts.changes import Change, Stage
-from shardwright.platforms.hosts.data_directories import busy_mounts, data_on_nfs, moved_data
-from shardwright.platforms.hosts.host_questions import script_text
-from shardwright.platforms.hosts.stale_mounts import lost_directories, remount_changes, stale_errors
-from shardwright.platforms.hosts.state import HostState, MountState
-from shardwright.platforms.hosts.storage_verdict import StorageState, judge, outage, parse, verdict, with_wanted_export
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Mount
+from shardwright.platforms.hosts.changes.change_script import batch_script
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.state.data_directories import busy_mounts, data_on_nfs, moved_data
+from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.state.model import HostState, MountState
+from shardwright.platforms.hosts.storage.stale_mounts import lost_directories, remount_changes, stale_errors
+from shardwright.platforms.hosts.storage.verdict import StorageState, judge, outage, parse, verdict, with_wanted_export
 from shardwright.spec.mounts import StorageUse
 
 __all__ = ["sh"]

@@ -10,13 +10,13 @@ import pytest
 from tests.unit.hosts.test_change_script import carried_out, change, sh
 
 import shardwright
-from shardwright.platforms.hosts.actions import RestartInstances
-from shardwright.platforms.hosts.blueprint import Blueprint, File
-from shardwright.platforms.hosts.changes import awaits_program
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.restarts import start_states
-from shardwright.platforms.hosts.service_commands import restart_calls
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File
+from shardwright.platforms.hosts.changes.actions import RestartInstances
+from shardwright.platforms.hosts.changes.plan import awaits_program
+from shardwright.platforms.hosts.changes.restarts import start_states
+from shardwright.platforms.hosts.changes.service_commands import restart_calls
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
 from shardwright.spec.model import ServiceManager
 
 __all__ = ["sh"]

@@ -12,7 +12,7 @@ import click
 import pytest
 from tests.unit.report.printed_texts import ROOT, Text, commands, texts
 
-from shardwright.app.documentation import page
+from shardwright.app.project.documentation import page
 from shardwright.app.run_options import CONSENTS
 from shardwright.errors import Problem, SpecError
 from shardwright.frontends.cli import main

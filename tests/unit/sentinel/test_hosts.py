@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.unit.sentinel.deployments import A, server
 
-from shardwright.app.adopt_sentinels import sentinel_spec
+from shardwright.app.adopt.sentinels import sentinel_spec
 from shardwright.app.environment import Environment
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.modes.sentinel.state import State

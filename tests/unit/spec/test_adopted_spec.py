@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.unit.cluster.discovered import SIX, Member, discovered
 
-from shardwright.app.adopted_spec import adopted_spec, first_plan
+from shardwright.app.adopt.adopted_spec import adopted_spec, first_plan
 from shardwright.errors import PlanError
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret

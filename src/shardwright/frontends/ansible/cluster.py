@@ -15,7 +15,7 @@ from pathlib import Path
 from shardwright.app import deploy as deploying
 from shardwright.app import environment
 from shardwright.app.environment import Environment
-from shardwright.app.hosts_over_ssh import SeenHosts, hosts_platform
+from shardwright.app.hosts.hosts_over_ssh import SeenHosts, hosts_platform
 from shardwright.app.plan import plan, preview
 from shardwright.app.platforms import on_kubernetes, open_platform
 from shardwright.app.run_and_record import Done
@@ -27,7 +27,7 @@ from shardwright.frontends.ansible.host_results import HostResults
 from shardwright.frontends.ansible.results import Result
 from shardwright.model.option_words import for_ansible
 from shardwright.model.run import Command
-from shardwright.platforms.hosts.host_findings import LeftOut
+from shardwright.platforms.hosts.state.host_findings import LeftOut
 from shardwright.platforms.platform import Platform
 from shardwright.report import terminal
 from shardwright.report.plan_text import plan_text

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any
 
-from shardwright.platforms.hosts.nfs_exports import exports_of
+from shardwright.platforms.hosts.storage.nfs_exports import exports_of
 from shardwright.spec.load import load_with_warnings
 
 

@@ -12,7 +12,7 @@ from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.start_state import StartState
-from shardwright.platforms.hosts.host_findings import HostSummary
+from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.spec.model import ClusterSpec
 
 HostResults = Mapping[str, Sequence[Mapping[str, Any]]]

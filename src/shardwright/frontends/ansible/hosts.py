@@ -16,11 +16,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from shardwright.app import check_passwords, environment, nodes_conf_copies
-from shardwright.app.configure_host import apply_changes as bringing
-from shardwright.app.configure_host import inspect_host
+from shardwright.app import environment
 from shardwright.app.environment import Environment
-from shardwright.app.hosts_over_ssh import hosts_platform
+from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.hosts.configure_host import apply_changes as bringing
+from shardwright.app.hosts.configure_host import inspect_host
+from shardwright.app.hosts.hosts_over_ssh import hosts_platform
 from shardwright.app.run_options import read_consents
 from shardwright.app.session import Options, Session
 from shardwright.errors import PlanError, ShardwrightError, merged
@@ -29,12 +30,12 @@ from shardwright.frontends.ansible.host_results import seats_by_name
 from shardwright.frontends.ansible.remote_script import Remote, Run
 from shardwright.frontends.ansible.results import Result
 from shardwright.model.run import Command, Verdict
-from shardwright.platforms.hosts import batch_limits, restarts
-from shardwright.platforms.hosts.actions import ReloadManager
-from shardwright.platforms.hosts.blueprint import File
-from shardwright.platforms.hosts.changes import Change, Stage
+from shardwright.platforms.hosts.blueprint.model import File
+from shardwright.platforms.hosts.changes import batch_limits, restarts
+from shardwright.platforms.hosts.changes.actions import ReloadManager
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.removal import unused_certificates
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
-from shardwright.platforms.hosts.removal import unused_certificates
 from shardwright.spec.model import HostSpec
 
 STAGES: Mapping[str, Stage] = {stage.name.lower(): stage for stage in Stage}

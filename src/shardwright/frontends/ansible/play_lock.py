@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from shardwright.app import environment
-from shardwright.app.hosts_over_ssh import hosts_platform
+from shardwright.app.hosts.hosts_over_ssh import hosts_platform
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.platforms.hosts.control.lock import lock_lost
 

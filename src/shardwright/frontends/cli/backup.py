@@ -95,7 +95,7 @@ def backup() -> None:
 @exits_with_code
 def create(environment: str, dry: bool, bandwidth: str | None, **wanted: Any) -> None:
     """Copy a snapshot of every shard to a new folder in DIR. Clients can go on writing."""
-    from shardwright.app.backup import BackupOptions, back_up, plan_backup
+    from shardwright.app.backup.create import BackupOptions, back_up, plan_backup
     from shardwright.app.run_options import read_bandwidth
     from shardwright.app.session import Options
 
@@ -115,8 +115,8 @@ def create(environment: str, dry: bool, bandwidth: str | None, **wanted: Any) ->
 @exits_with_code
 def list_backups(directory: Path, as_json: bool) -> None:
     """List the backups in DIRECTORY, the newest last."""
+    from shardwright.backups.control.backup_directory import list_sets
     from shardwright.model.wording import count, size
-    from shardwright.storage.control.backup_directory import list_sets
 
     found = list_sets(directory)
     if as_json:
@@ -145,9 +145,9 @@ def list_backups(directory: Path, as_json: bool) -> None:
 @exits_with_code
 def check(folder: Path, server: Path | None, identity: Path | None, signers: Path | None) -> None:
     """Load the backup in FOLDER into a throw-away server on this machine, and count its keys."""
-    from shardwright.app.check_backup import check_backup
+    from shardwright.app.backup.check import check_backup
+    from shardwright.backups.control.set_reader import open_set
     from shardwright.model.wording import count
-    from shardwright.storage.control.set_reader import open_set
 
     source = open_set(folder, identity, signers)
     with _progress() as progress:
@@ -169,7 +169,7 @@ def check(folder: Path, server: Path | None, identity: Path | None, signers: Pat
 @exits_with_code
 def drill(environment: str, place: Path, as_json: bool, reports: Path, server: Path | None, **keys: Any) -> None:
     """Restore the newest backup into a throw-away cluster on this machine, and verify it."""
-    from shardwright.app.backup_drill import drill_backup
+    from shardwright.app.backup.drill import drill_backup
     from shardwright.app.session import Options
     from shardwright.frontends.cli.cluster import show
 
@@ -182,7 +182,7 @@ def drill(environment: str, place: Path, as_json: bool, reports: Path, server: P
 @exits_with_code
 def delete(folder: Path) -> None:
     """Delete the backup in FOLDER, but never the newest good one of a cluster. No backup may be running there."""
-    from shardwright.storage.control.backup_directory import delete_set, require_newer_set
+    from shardwright.backups.control.backup_directory import delete_set, require_newer_set
 
     require_newer_set(folder)
     delete_set(folder)
@@ -208,7 +208,7 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
     With --allow loses-shard, restore only lost shards. With --allow adopts-mount, repair stale NFS mounts first.
     """
     from shardwright.app.pyinfra_data_options import read_options
-    from shardwright.app.rebuild import CONSENT
+    from shardwright.app.restore.rebuild import CONSENT
     from shardwright.app.session import Options
     from shardwright.frontends.cli.hosts import deploy
     from shardwright.model.wording import duration
@@ -236,8 +236,8 @@ def restore(environment: str, place: Path, shard: str | None, allow: tuple[str, 
 
 def _remount(environment: str, place: Path, options: Options) -> None:
     """Runs the command that gives up a lost export, if the backup can replace it."""
-    from shardwright.app.restore import open_backup
-    from shardwright.storage.control.backup_directory import find_set
+    from shardwright.app.restore.keys import open_backup
+    from shardwright.backups.control.backup_directory import find_set
 
     open_backup(find_set(place, read_environment(find_file(environment)).spec.name), options)
     words = ["storage", "remount", environment, *(f"--allow={name}" for name in options.allow)]
@@ -248,9 +248,9 @@ def _remount(environment: str, place: Path, options: Options) -> None:
 
 def _restore_running(session: Session, place: Path, shard: str | None, server: Path | None, *, dry: bool) -> str:
     """Restores into a cluster that runs, and returns the result as text."""
-    from shardwright.app import restore as restoring
+    from shardwright.app.restore import keys as restoring
+    from shardwright.backups.control.backup_directory import find_set
     from shardwright.model.wording import count
-    from shardwright.storage.control.backup_directory import find_set
 
     source = restoring.open_backup(find_set(place, session.environment.spec.name), session.options)
     if shard is not None:

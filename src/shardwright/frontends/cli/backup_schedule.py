@@ -24,7 +24,7 @@ class Scheduled(click.Command):
         """Puts the arguments of cluster.yml first, so that those of the command line override them."""
         given = ctx.meta[__name__]
         if not {"--to", "--from"} & {word.partition("=")[0] for word in given}:
-            from shardwright.app.backup_schedule import scheduled_arguments
+            from shardwright.app.backup.schedule import scheduled_arguments
 
             declared = scheduled_arguments(find_file(ctx.params["environment"]), drill=self.name == "drill")
             ctx.params = self.make_context(ctx.info_name, [*declared, *given], ctx.parent).params
@@ -41,7 +41,7 @@ class Scheduled(click.Command):
 @exits_with_code
 def schedule(environment: str, out: Path, image: str | None, metrics_file: Path | None) -> None:
     """Write systemd timers or CronJobs for the backups and drills in cluster.yml. Install nothing."""
-    from shardwright.app.backup_schedule import cron_job_files, timer_files, write_files
+    from shardwright.app.backup.schedule import cron_job_files, timer_files, write_files
 
     if image and metrics_file:
         raise click.UsageError("--metrics is for timers: leave it out with --image")
@@ -57,7 +57,7 @@ def schedule(environment: str, out: Path, image: str | None, metrics_file: Path 
 @exits_with_code
 def metrics(environment: str, out: Path | None) -> None:
     """Print the times of the newest backup and of the last good drill, for Prometheus."""
-    from shardwright.app.backup_schedule import metrics_text, write_files
+    from shardwright.app.backup.schedule import metrics_text, write_files
 
     text = metrics_text(read_environment(find_file(environment), passwords=False))
     if out is None:

@@ -58,7 +58,7 @@ def find_file(environment: str) -> Path:
     Raises:
         SpecError: ``spec-missing``.
     """
-    from shardwright.app.find_environment import find_environment
+    from shardwright.app.project.find_environment import find_environment
 
     with unchanged():
         found = find_environment(environment)

@@ -74,7 +74,7 @@ def drill(environment: str, dry: bool, limits: Sequence[str], data: Sequence[str
 
 
 def _become_pyinfra(environment: str, name: str, dry: bool, limits: Sequence[str], data: Sequence[str]) -> None:
-    from shardwright.app.new_project import script
+    from shardwright.app.project.files import script
 
     inventory = find_file(environment).with_name("inventory.py")
     if not inventory.is_file():  # without it, pyinfra does nothing and exits with 0

@@ -31,7 +31,7 @@ def image() -> None:
 @exits_with_code
 def image_build(out: Path, bundles: tuple[Path, ...], busybox: Path | None) -> None:
     """Write an engine as an OCI archive and print the image's name and digest."""
-    from shardwright.app.engine_image import build_image, write_image
+    from shardwright.app.project.engine_image import build_image, write_image
 
     built = build_image(bundles or (None,), busybox)
     write_image(built, out)

@@ -42,8 +42,8 @@ def init(directory: Path | None, force: bool, **given: Any) -> None:
 
     Without hosts, the cluster runs on this machine. Without arguments, it prompts on a terminal.
     """
-    from shardwright.app.init import NewEnvironment
-    from shardwright.app.init import init as begin
+    from shardwright.app.project.init import NewEnvironment
+    from shardwright.app.project.init import init as begin
 
     wanted = NewEnvironment(**given)
     if _nothing_given() and sys.stdin.isatty():
@@ -63,7 +63,7 @@ def _nothing_given() -> bool:
 
 def _asked() -> Any:
     """Asks the user for the options."""
-    from shardwright.app.init import NewEnvironment
+    from shardwright.app.project.init import NewEnvironment
 
     name = click.prompt("Name of the environment", default="local")
     click.echo("Hosts, as NAME=ADDRESS@ZONE, NAME=ADDRESS or ADDRESS, separated by blanks; none: this machine")

@@ -57,7 +57,7 @@ def deploy_pods(environment: str, data: Sequence[str], *, dry: bool, limits: Seq
 
 def _with_lost_shards(environment: str, place: Path, options: Options, *, dry: bool) -> Options:
     """Adds the backup to the options, before any object is changed."""
-    from shardwright.app.restore_lost import announcement, prepare
+    from shardwright.app.restore.lost_shards import announcement, prepare
 
     with unchanged():
         options = prepare(read_environment(find_file(environment)), place, options)
@@ -68,8 +68,8 @@ def _with_lost_shards(environment: str, place: Path, options: Options, *, dry: b
 
 def _rebuild_pods(environment: str, given: Mapping[str, str], options: Options, *, dry: bool) -> NoReturn:
     """Deploys new pods with the data of a backup, and exits."""
-    from shardwright.app.rebuild import prepare
-    from shardwright.app.rebuild_pods import rebuild_pods
+    from shardwright.app.restore.rebuild import prepare
+    from shardwright.app.restore.rebuild_pods import rebuild_pods
     from shardwright.report import terminal
 
     loaded = read_environment(find_file(environment))

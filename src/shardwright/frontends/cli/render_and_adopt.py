@@ -25,7 +25,7 @@ def render(environment: str, host: str | None, out: Path | None) -> None:
     On Kubernetes: print the manifests, or write them for `kubectl apply -f DIR`. They hold no password.
     """
     from shardwright.app.platforms import on_kubernetes
-    from shardwright.app.render import manifest_files, rendered, write_manifests
+    from shardwright.app.project.render import manifest_files, rendered, write_manifests
 
     loaded = read_environment(find_file(environment), passwords=False)
     if not on_kubernetes(loaded):
@@ -67,11 +67,11 @@ def adopt(
 
     Name any of its nodes, a Sentinel, a standalone server, or the labels of its pods on Kubernetes.
     """
-    from shardwright.app.adopt import PasswordSource, adopt_environment, adoption_text
+    from shardwright.app.adopt.cluster import PasswordSource, adopt_environment, adoption_text
 
     source = PasswordSource(variable, file)
     if "=" in address:
-        from shardwright.app.adopt_pods import adopt_pods
+        from shardwright.app.adopt.pods import adopt_pods
 
         lines = adopt_pods(
             address,

@@ -105,7 +105,7 @@ def cli(words: tuple[str, ...]) -> None:
     logged in. The password is in no argument and no environment variable.
     """
     from shardwright.app.engine_cli import run_cli, split_server
-    from shardwright.app.find_environment import split_environment
+    from shardwright.app.project.find_environment import split_environment
 
     environment, words = split_environment(words)
     with _session(environment) as session:

@@ -17,7 +17,7 @@ from shardwright.frontends.cli.command_run import environment_argument, exits_wi
 
 if TYPE_CHECKING:
     from shardwright.model.report import Finding
-    from shardwright.platforms.hosts.storage_verdict import StorageState
+    from shardwright.platforms.hosts.storage.verdict import StorageState
 
 TITLES = ("host", "use", "verdict", "path", "median write", "slowest 1 %", "free", "mounted")
 
@@ -33,9 +33,9 @@ def storage() -> None:
 @exits_with_code
 def check(environment: str, as_json: bool) -> None:
     """Measure locks, renames, synced writes and space. Exit code 1 if a directory is unfit for its use."""
-    from shardwright.app.hosts_over_ssh import measure_storage
+    from shardwright.app.hosts.hosts_over_ssh import measure_storage
     from shardwright.model.wording import printable
-    from shardwright.platforms.hosts.storage_verdict import verdict
+    from shardwright.platforms.hosts.storage.verdict import verdict
     from shardwright.report.columns import columns
 
     found = measure_storage(read_environment(find_file(environment), passwords=False))
@@ -62,9 +62,9 @@ def check(environment: str, as_json: bool) -> None:
 @exits_with_code
 def remount(environment: str, allow: tuple[str, ...], dry: bool, reports: Path) -> None:
     """Repair stale NFS mounts: let replicas take over, kill the servers there, and mount again. Then deploy."""
+    from shardwright.app.hosts.remount import preview_remount
+    from shardwright.app.hosts.remount import remount as remounting
     from shardwright.app.platforms import open_platform
-    from shardwright.app.remount import preview_remount
-    from shardwright.app.remount import remount as remounting
     from shardwright.app.run_options import read_consents
     from shardwright.app.session import Options, Session
     from shardwright.model.option_words import for_apply, for_environment
@@ -84,7 +84,7 @@ def remount(environment: str, allow: tuple[str, ...], dry: bool, reports: Path) 
 
 def _row(state: StorageState, findings: Sequence[Finding]) -> tuple[str, ...]:
     from shardwright.model.wording import size
-    from shardwright.platforms.hosts.storage_verdict import verdict
+    from shardwright.platforms.hosts.storage.verdict import verdict
 
     median, slowest = (f"{seconds * 1000:.1f} ms" for seconds in state.sync) if state.sync else ("", "")
     mounted = f"{state.mount.source} ({state.mount.fstype})"

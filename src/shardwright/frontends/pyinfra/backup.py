@@ -5,7 +5,7 @@ from __future__ import annotations
 from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 
-from shardwright.app.backup import back_up
+from shardwright.app.backup.create import back_up
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra import operations
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, succeed

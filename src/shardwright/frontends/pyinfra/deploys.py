@@ -11,9 +11,9 @@ from pyinfra import host
 from shardwright.frontends.pyinfra import form, operations
 from shardwright.frontends.pyinfra import prune_engines as pruning
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
-from shardwright.platforms.hosts.changes import Stage
-from shardwright.platforms.hosts.prune_engines import Pruning
-from shardwright.platforms.hosts.removal import Removal
+from shardwright.platforms.hosts.changes.plan import Stage
+from shardwright.platforms.hosts.changes.prune_engines import Pruning
+from shardwright.platforms.hosts.changes.removal import Removal
 
 
 def cluster() -> None:

@@ -15,15 +15,15 @@ from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 from pyinfra.api.state import State
 
-from shardwright.app import check_passwords
 from shardwright.app import deploy as deploying
+from shardwright.app.hosts import check_passwords
 from shardwright.app.plan import plan
 from shardwright.app.run_and_record import Done
 from shardwright.app.verify import verify as verifying
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, preview_errors, succeed
 from shardwright.frontends.pyinfra.run_state import Run, current_host, run_of
-from shardwright.platforms.hosts.host_findings import warning_lines
+from shardwright.platforms.hosts.state.host_findings import warning_lines
 from shardwright.report import terminal
 from shardwright.report.placement_text import placement_text
 from shardwright.report.plan_text import plan_text
@@ -123,7 +123,7 @@ def _show_plan(run: Run) -> None:
     _warn(run)
     later = f"{placement_text(run.session.mode.placement)}The cluster's plan can be shown once its servers run."
     if (source := run.options.lost_from) is not None:
-        from shardwright.app import restore_lost  # most deploys don't need its imports
+        from shardwright.app.restore import lost_shards as restore_lost  # most deploys don't need its imports
 
         print(restore_lost.announcement(source), file=sys.stderr)
     if run.errors or (run.hosts and all(r.state is None for r in run.hosts.values())):

@@ -13,7 +13,8 @@ from typing import Any
 from pyinfra import config
 from pyinfra.context import ctx_state
 
-from shardwright.app import environment, find_environment
+from shardwright.app import environment
+from shardwright.app.project import find_environment
 from shardwright.errors import Problem, ShardwrightError, SpecError, unchanged
 from shardwright.frontends.pyinfra import hooks, jump, pyinfra_speedups, run_state, spinner
 from shardwright.frontends.pyinfra.record import command_of, record_failure

@@ -14,9 +14,9 @@ from pyinfra.api.host import Host
 from pyinfra.api.operation import operation
 from pyinfra.api.state import State
 
-from shardwright.app import nodes_conf_copies
-from shardwright.app.configure_host import apply_changes as bringing
-from shardwright.app.configure_host import inspect_host
+from shardwright.app.hosts import nodes_conf_copies
+from shardwright.app.hosts.configure_host import apply_changes as bringing
+from shardwright.app.hosts.configure_host import inspect_host
 from shardwright.errors import ShardwrightError, merged
 from shardwright.frontends.pyinfra.lock import PyinfraLock
 from shardwright.frontends.pyinfra.run_state import HostResult, Run, current_host, run_of
@@ -24,11 +24,18 @@ from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_environment
 from shardwright.model.run import Command
 from shardwright.model.wording import printable
-from shardwright.platforms.hosts import batch_limits, preflight
-from shardwright.platforms.hosts.changes import Change, Stage
-from shardwright.platforms.hosts.removal import Removal, leftovers, removals, running_servers, unused_certificates
+from shardwright.platforms.hosts.changes import batch_limits
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.removal import (
+    Removal,
+    leftovers,
+    removals,
+    running_servers,
+    unused_certificates,
+)
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.unnamed_servers import removal_refusals
+from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
 
 Commands = Generator[FunctionCommand, None, None]
 

@@ -21,8 +21,8 @@ from shardwright.app.pyinfra_data_options import read_options, read_path
 from shardwright.errors import PlanError
 from shardwright.frontends.pyinfra.run_state import Run
 from shardwright.model.run import Command
-from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
-from shardwright.platforms.hosts.prune_engines import KEPT
+from shardwright.platforms.hosts.changes.batch_limits import LOCK_WAIT_SECONDS
+from shardwright.platforms.hosts.changes.prune_engines import KEPT
 
 NAMES = frozenset(
     [
@@ -104,7 +104,7 @@ def _directory(given: Mapping[str, object], name: str) -> Path:
 
 
 def _prepare_backup(run: Run, given: Mapping[str, object]) -> None:
-    from shardwright.app.backup import BackupOptions  # most runs don't need its imports
+    from shardwright.app.backup.create import BackupOptions  # most runs don't need its imports
 
     keep = str(given.get("keep", ""))
     if keep and not (keep.isdecimal() and int(keep)):
@@ -124,8 +124,8 @@ def _prepare_backup(run: Run, given: Mapping[str, object]) -> None:
 
 def _prepare_restore(run: Run, given: Mapping[str, object], limit: Sequence[Host] | None) -> None:
     """Chooses the backup, and keeps clients out until it is restored."""
-    from shardwright.app import restore_lost  # most runs don't need their imports
-    from shardwright.app.rebuild import prepare
+    from shardwright.app.restore import lost_shards as restore_lost  # most runs don't need their imports
+    from shardwright.app.restore.rebuild import prepare
 
     if limit is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")

@@ -1,4 +1,4 @@
-"""The pyinfra operation that removes unused versions of bundled engines (`platforms.hosts.prune_engines`)."""
+"""The pyinfra operation that removes unused versions of bundled engines (`platforms.hosts.changes.prune_engines`)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra import operations
 from shardwright.frontends.pyinfra.operations import Commands
 from shardwright.frontends.pyinfra.run_state import HostResult, Run, current_host, run_of
-from shardwright.platforms.hosts import prune_engines as pruning
+from shardwright.platforms.hosts.changes import prune_engines as pruning
 from shardwright.platforms.hosts.control.host_access import unreadable
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pyinfra.api.command import FunctionCommand
 from pyinfra.api.operation import operation
 
-from shardwright.app import rebuild as rebuilding
-from shardwright.app.rebuild_pods import fill_pods
+from shardwright.app.restore import rebuild as rebuilding
+from shardwright.app.restore.rebuild_pods import fill_pods
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, preview_errors, succeed
 from shardwright.frontends.pyinfra.run_state import current_host, run_of

@@ -27,24 +27,24 @@ from shardwright.frontends.pyinfra.shell import PyinfraShell
 from shardwright.frontends.pyinfra.tunnels import through_ssh
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.run import Command
-from shardwright.platforms.hosts.batch_limits import LOCK_WAIT_SECONDS
+from shardwright.platforms.hosts.blueprint.paths import HostPaths
+from shardwright.platforms.hosts.changes.batch_limits import LOCK_WAIT_SECONDS
+from shardwright.platforms.hosts.changes.prune_engines import KEPT
 from shardwright.platforms.hosts.control.bus_prober import ShellProber
 from shardwright.platforms.hosts.control.compare import merged_drift
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.host_fault import HostFault
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
-from shardwright.platforms.hosts.host_findings import HostSummary, host_notes
-from shardwright.platforms.hosts.paths import HostPaths
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.platforms.hosts.prune_engines import KEPT
+from shardwright.platforms.hosts.state.host_findings import HostSummary, host_notes
 from shardwright.platforms.platform import Platform
 from shardwright.ports import Fault, Lock
 from shardwright.report import terminal
 from shardwright.spec.model import HostSpec, Transport
 
 if TYPE_CHECKING:
-    from shardwright.app.backup import BackupOptions
-    from shardwright.app.rebuild import Rebuild
+    from shardwright.app.backup.create import BackupOptions
+    from shardwright.app.restore.rebuild import Rebuild
 
 
 @dataclass
@@ -140,7 +140,7 @@ class Run:
         )
 
     def _pods(self) -> tuple[Environment, Platform]:
-        from shardwright.app.kubernetes_platform import open_pods  # runs on hosts don't need its imports
+        from shardwright.app.kubernetes.platform import open_pods  # runs on hosts don't need its imports
 
         deploys = self.command is Command.DEPLOY
         lock = deploys or self.command is Command.BACKUP

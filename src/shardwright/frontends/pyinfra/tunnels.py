@@ -12,7 +12,7 @@ from typing import Any
 
 from pyinfra.api.state import State
 
-from shardwright.app.hosts_over_ssh import forwarded
+from shardwright.app.hosts.hosts_over_ssh import forwarded
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 

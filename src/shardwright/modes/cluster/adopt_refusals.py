@@ -2,7 +2,7 @@
 
 Each error says what was found and how to fix it.
 
-Part of `app.adopted_spec`. It refuses instead of guessing if the first apply would have to move, copy or delete data.
+Part of `app.adopt.adopted_spec`. It refuses instead of guessing if the first apply would have to move, copy or delete data.
 """
 
 from __future__ import annotations

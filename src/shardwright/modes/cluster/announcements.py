@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from shardwright.model.start_state import StartState
 from shardwright.modes.cluster.observation import NodeView, PeerView
-from shardwright.modes.replication.restart_needs import ANNOUNCED_HOSTNAME, ANNOUNCED_IP, is_same_process
+from shardwright.modes.settings.restart_needs import ANNOUNCED_HOSTNAME, ANNOUNCED_IP, is_same_process
 
 
 def announced(peer: PeerView, directive: str) -> str:

@@ -18,8 +18,8 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import copies, endpoints, functions, membership, ownership
 from shardwright.modes.cluster.verify.survival import shared_domains
-from shardwright.modes.replication.running_servers import running
-from shardwright.modes.replication.server_drift import as_drift
+from shardwright.modes.settings.running_servers import running
+from shardwright.modes.settings.server_drift import as_drift
 
 _FIXES = {
     "node-unknown": (Fix.LIVE, "every node to know all others"),

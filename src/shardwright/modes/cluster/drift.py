@@ -19,7 +19,7 @@ from shardwright.modes.cluster.cluster_drift import cluster_differences
 from shardwright.modes.cluster.shard_rows import shard_rows, slots_elsewhere
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.server_drift import drift_findings, in_order, server_differences
+from shardwright.modes.settings.server_drift import drift_findings, in_order, server_differences
 from shardwright.server.config_lines import ConfigFile
 from shardwright.server.host_drift import HostDrift
 

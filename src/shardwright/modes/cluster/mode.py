@@ -145,8 +145,8 @@ class ClusterMode:
     def drill(self, context: RunContext, order: DrillOrder, *, extra_findings: Iterable[Finding]) -> RunResult:
         """See `Mode.drill`."""
         from shardwright.modes.cluster.control.drill import Drill, drill
-        from shardwright.modes.replication.control.drill_writes import CALL_SECONDS, TTL
-        from shardwright.modes.replication.control.write_accounting import Client, MemberClient
+        from shardwright.modes.drills.control.write_accounting import Client, MemberClient
+        from shardwright.modes.drills.control.writers import CALL_SECONDS, TTL
 
         with ExitStack() as ending:
 

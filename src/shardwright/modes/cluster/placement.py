@@ -17,7 +17,7 @@ from shardwright.modes.cluster.platform_shards import fixed_members
 from shardwright.modes.cluster.preferred_primaries import choose_primaries
 from shardwright.modes.cluster.shard_members import choose_members
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.server_configuration import persistence_settings
+from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.spec.model import ClusterSpec, Product
 
 LIVE_DEFAULTS: Mapping[str, str] = MappingProxyType(

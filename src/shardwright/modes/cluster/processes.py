@@ -8,7 +8,7 @@ from shardwright.model.process import SERVER, Process, ProcessFile
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.exporters import exporters
-from shardwright.modes.replication.server_configuration import STOP_SECONDS, server_configuration
+from shardwright.modes.settings.server_configuration import STOP_SECONDS, server_configuration
 from shardwright.spec.model import ClusterSpec
 
 

@@ -1,1 +1,1 @@
-"""What both modes share: replicas of one data set, and the passwords that servers use for replication."""
+"""Replicas of one data set, in both modes: what they copy, what that costs, and what can be lost."""

@@ -8,11 +8,11 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Detach, ForgetLost, Promote, StopMonitoring
-from shardwright.modes.replication.restart_needs import has_wanted_version
 from shardwright.modes.sentinel.forget_lost import strangers
 from shardwright.modes.sentinel.state import State, incomplete, unlinked
 from shardwright.modes.sentinel.switchover import is_preferred
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.modes.settings.restart_needs import has_wanted_version
 from shardwright.server.settings_diff import differing_settings
 
 

@@ -19,8 +19,6 @@ from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, 
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, Promote, StopMonitoring
-from shardwright.modes.replication.setting_hazards import setting_hazards
-from shardwright.modes.replication.setting_trials import setting_phases, setting_steps, untried_settings
 from shardwright.modes.replication.silence_remedies import remedies
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
@@ -29,6 +27,8 @@ from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import rolling_restart
 from shardwright.modes.sentinel.state import State, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.modes.settings.setting_hazards import setting_hazards
+from shardwright.modes.settings.setting_trials import setting_phases, setting_steps, untried_settings
 
 COPY_LIMIT = 3600.0
 """Time limit in seconds for a full copy to the replicas."""

@@ -12,15 +12,15 @@ from functools import partial
 from shardwright.model.process import SERVER, Home, Process, ProcessFile, beside
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.exporters import exporters
-from shardwright.modes.replication.server_configuration import (
+from shardwright.modes.sentinel.proxies import proxies
+from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
+from shardwright.modes.sentinel.topology import SENTINEL, Topology
+from shardwright.modes.settings.server_configuration import (
     STOP_SECONDS,
     is_loopback,
     server_configuration,
     tls_values,
 )
-from shardwright.modes.sentinel.proxies import proxies
-from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
-from shardwright.modes.sentinel.topology import SENTINEL, Topology
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
 from shardwright.spec.model import ClusterSpec

@@ -12,13 +12,13 @@ from collections.abc import Iterator, Sequence
 from shardwright.model.plan import Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, duration
-from shardwright.modes.replication.restart_needs import require_upgrade_path
 from shardwright.modes.replication.resync import resync
-from shardwright.modes.replication.setting_trials import BYTES_A_SECOND
 from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.settings.restart_needs import require_upgrade_path
+from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 from shardwright.server.limits import replicas_to_write
 
 START_LIMIT = 120.0

@@ -14,7 +14,7 @@ from shardwright.errors import Problem, SpecError
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Settings
-from shardwright.modes.replication.server_configuration import persistence_settings
+from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.spec.model import ClusterSpec, Product
 
 SENTINEL = "sentinel"

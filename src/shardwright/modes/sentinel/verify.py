@@ -14,12 +14,12 @@ from shardwright.model.report import Finding, MemberRow, Report, Severity, Shard
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
-from shardwright.modes.replication.running_servers import failing_disks, running
 from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.state import ServerView, State, unreached
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.wrong_addresses import wrong_addresses
+from shardwright.modes.settings.running_servers import failing_disks, running
 
 _GRAVEST_FIRST = (Severity.ERROR, Severity.WARNING, Severity.INFO, Severity.OK)
 DEPLOY = f"shardwright deploy {ENVIRONMENT}"

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.state.host_questions import script_text
 
 CONNECT_SECONDS = 2
 PATIENCE_SECONDS = 8

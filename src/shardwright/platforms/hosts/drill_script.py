@@ -9,9 +9,9 @@ from __future__ import annotations
 import shlex
 
 from shardwright.model.drill import DrillKind, DrillTarget
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.host_questions import script_text
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.seats import endpoints_of
+from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
 

@@ -13,7 +13,7 @@ from shardwright.model.placement import PlaceForecast
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.host_findings import HostSummary, LeftOut, host_findings
+from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut, host_findings
 from shardwright.ports import BusProber, Fault, Lock, Supervisor
 from shardwright.server.host_drift import HostDrift
 

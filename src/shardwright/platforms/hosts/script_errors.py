@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bootstrap import read_output
-from shardwright.platforms.hosts.change_script import Failure
+from shardwright.platforms.hosts.changes.change_script import Failure
 from shardwright.server.logins import masked
 from shardwright.spec.model import HostSpec, Security
 

@@ -14,8 +14,8 @@ from shardwright.modes.cluster.control.read_restart_needs import restart_needs
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.setting_hazards import setting_hazards
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.setting_hazards import setting_hazards
 
 
 def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context: RunContext) -> None:

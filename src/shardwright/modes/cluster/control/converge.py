@@ -26,9 +26,9 @@ from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.fingerprint import basis
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.restart_needs import refuse_upgrade_path
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 
 ROUNDS = 24
 """Phases beyond those of the first plan, after which the run gives up."""

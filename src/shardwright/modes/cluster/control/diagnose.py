@@ -22,8 +22,8 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
-from shardwright.modes.replication.control.read_users import read_users, with_other_password
 from shardwright.modes.replication.silence_remedies import remedy
+from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.ports import BusProber, Supervisor, Transport, Unreachable
 
 SHOWN = 6

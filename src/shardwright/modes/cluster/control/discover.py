@@ -18,7 +18,7 @@ from shardwright.modes.cluster.control.observe import TIMEOUT, observe
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import NodeView, Observation, PeerView
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.control.read_users import read_users, with_other_password
+from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.ports import Clock, Transport
 from shardwright.server.running_settings import readable_settings
 

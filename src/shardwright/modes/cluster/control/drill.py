@@ -26,9 +26,9 @@ from shardwright.modes.cluster.election_times import failover_limit, node_timeou
 from shardwright.modes.cluster.shard_copies import leading_nodes, primary_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.control.drill_writes import PREFIX, break_and_repair, read_back
-from shardwright.modes.replication.control.write_accounting import Client, Writer
-from shardwright.modes.replication.drill_findings import drill_findings, require_healthy
+from shardwright.modes.drills.control.write_accounting import Client, Writer
+from shardwright.modes.drills.control.writers import PREFIX, break_and_repair, read_back
+from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Fault, Load
 

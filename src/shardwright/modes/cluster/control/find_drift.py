@@ -15,8 +15,8 @@ from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify.users import users
-from shardwright.modes.replication.control.read_users import read_users, with_other_password
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.logins import valid
 from shardwright.server.running_settings import readable_settings

@@ -20,7 +20,7 @@ from shardwright.modes.cluster.observation import NodeView, Observation, Role
 from shardwright.modes.cluster.parsing import look_commands, parse_view, with_client_ports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.read_clients import loads_with_clients
+from shardwright.modes.settings.control.read_clients import loads_with_clients
 from shardwright.ports import Answer, ReplyError, Transport
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.error_replies import silence_reason

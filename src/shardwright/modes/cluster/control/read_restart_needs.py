@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from shardwright.modes.cluster.announcements import new_announcements
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control import read_restart_needs as shared
-from shardwright.modes.replication.restart_needs import reasons_by_view
+from shardwright.modes.settings.control import read_restart_needs as shared
+from shardwright.modes.settings.restart_needs import reasons_by_view
 from shardwright.ports import Supervisor, Transport
 
 

@@ -32,8 +32,8 @@ from shardwright.modes.cluster.plan.refusals import leftover_ids, lost_owners, r
 from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.setting_trials import BYTES_A_SECOND
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from shardwright.modes.cluster.control.observe import TIMEOUT
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.restart_needs import has_wanted_version
+from shardwright.modes.settings.restart_needs import has_wanted_version
 from shardwright.ports import Answer, Transport
 from shardwright.server.replies import Unreadable, parse_fields, text_of
 

@@ -28,13 +28,13 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.cluster.verify.users import users
-from shardwright.modes.replication.control.password_rotation import refused
-from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
-from shardwright.modes.replication.password_findings import standing_findings
-from shardwright.modes.replication.restart_needs import outdated_findings
 from shardwright.modes.replication.silence_remedies import lacking_rights
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import refused
+from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
+from shardwright.modes.security.password_findings import standing_findings
+from shardwright.modes.settings.restart_needs import outdated_findings
 from shardwright.ports import Transport
 
 WHOLE_LIMIT = 30.0

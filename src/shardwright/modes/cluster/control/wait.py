@@ -44,8 +44,8 @@ from shardwright.modes.cluster.plan.open_slots import misses_owner
 from shardwright.modes.cluster.replication_histories import awaits_other_history, would_resync_partially
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.control.watch_first_server import SettingsTrial
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.ports import Answer, Command
 from shardwright.server.replies import Unreadable, text_of
 from shardwright.server.settings_diff import differing_settings

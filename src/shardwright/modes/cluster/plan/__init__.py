@@ -48,7 +48,7 @@ from shardwright.modes.cluster.plan.slot_owners import Assignment, assign
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.setting_hazards import setting_hazards
+from shardwright.modes.settings.setting_hazards import setting_hazards
 
 __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
 

@@ -21,7 +21,7 @@ from shardwright.modes.cluster.plan.lost_shards import abandoned_restores
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.setting_trials import BYTES_A_SECOND
+from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 
 SEEDS = 3
 

@@ -28,8 +28,8 @@ from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.plan.write_pauses import write_pause_hazards
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.restart_needs import require_upgrade_path
 from shardwright.modes.replication.sync_memory import require_sync_memory
+from shardwright.modes.settings.restart_needs import require_upgrade_path
 
 START_LIMIT = 120.0
 BYTES_A_SECOND = 10 * 2**20

@@ -20,7 +20,7 @@ from shardwright.modes.cluster.plan.form import forming_settings
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.setting_trials import setting_phases, setting_steps, untried_settings
+from shardwright.modes.settings.setting_trials import setting_phases, setting_steps, untried_settings
 
 
 def settings_phases(

@@ -21,7 +21,7 @@ from shardwright.modes.cluster.verify.membership import membership
 from shardwright.modes.cluster.verify.memory import memory
 from shardwright.modes.cluster.verify.ownership import ownership
 from shardwright.modes.cluster.verify.survival import survival
-from shardwright.modes.replication.running_servers import failing_disks, running
+from shardwright.modes.settings.running_servers import failing_disks, running
 
 __all__ = ["copies", "endpoints", "functions", "membership", "ownership", "verify"]
 

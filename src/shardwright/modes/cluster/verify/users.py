@@ -8,7 +8,7 @@ from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.user_findings import Told, exposed, unread, user_findings
+from shardwright.modes.security.user_findings import Told, exposed, unread, user_findings
 from shardwright.spec.model import Security
 
 

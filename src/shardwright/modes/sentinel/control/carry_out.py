@@ -18,10 +18,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
-from shardwright.modes.replication.control.read_restart_needs import RestartNeeds
 from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
-from shardwright.modes.replication.control.watch_first_server import SettingsTrial
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import hand_over
@@ -30,6 +28,8 @@ from shardwright.modes.sentinel.phase_ends import awaited, unmet
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State, unlinked
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
+from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.server.error_replies import RefusalReason, reason_of
 
 _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)

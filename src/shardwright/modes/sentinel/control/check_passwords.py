@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping
 from shardwright.model.auth_state import DEFAULT, AuthState
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.password_rotation import Rotation, Survey
-from shardwright.modes.replication.control.read_users import old_password_findings, read_users, with_other_password
-from shardwright.modes.replication.password_findings import standing_findings
-from shardwright.modes.replication.user_findings import Told, administrators, exposed, unread, user_findings
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation, Survey
+from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
+from shardwright.modes.security.password_findings import standing_findings
+from shardwright.modes.security.user_findings import Told, administrators, exposed, unread, user_findings
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State

@@ -15,7 +15,6 @@ from shardwright.model.plan import Plan
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.restart_needs import refuse_upgrade_path
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import observe, with_clients
@@ -23,6 +22,7 @@ from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds, 
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import State, busy, incomplete, loading, unlinked, unsettled
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 
 ROUNDS = 12
 """How many phases more than first planned a run may carry out. After that, it gives up."""

@@ -12,10 +12,10 @@ from dataclasses import replace
 from shardwright.errors import ShardwrightError
 from shardwright.model.drill import DrillOutcome, DrillTarget
 from shardwright.model.report import Finding, Report
+from shardwright.modes.drills.control.write_accounting import MemberClient, Writer
+from shardwright.modes.drills.control.writers import CALL_SECONDS, PREFIX, TTL, break_and_repair, read_back
+from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.mode import DrillOrder
-from shardwright.modes.replication.control.drill_writes import CALL_SECONDS, PREFIX, TTL, break_and_repair, read_back
-from shardwright.modes.replication.control.write_accounting import MemberClient, Writer
-from shardwright.modes.replication.drill_findings import drill_findings, require_healthy
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.converge import await_contact, converge
 from shardwright.modes.sentinel.control.observe import observe

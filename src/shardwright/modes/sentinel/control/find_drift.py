@@ -9,13 +9,13 @@ from dataclasses import replace
 
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.report import Report, Severity
-from shardwright.modes.replication.server_drift import as_drift, drift_findings, in_order, server_differences
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.verify import DEPLOY, verify
+from shardwright.modes.settings.server_drift import as_drift, drift_findings, in_order, server_differences
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.running_settings import readable_settings
 

@@ -10,7 +10,6 @@ from collections.abc import Collection
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.control.read_restart_needs import RestartNeeds
 from shardwright.modes.replication.stranded_primary import stranded
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
@@ -18,6 +17,7 @@ from shardwright.modes.sentinel.control.converge import await_failover_end
 from shardwright.modes.sentinel.state import State, unsettled
 from shardwright.modes.sentinel.switchover import switchover_phases
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 
 
 def hand_over(topology: Topology, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:

@@ -8,11 +8,11 @@ from dataclasses import replace
 from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.control.read_clients import loads_with_clients
 from shardwright.modes.sentinel.leaving import without_departed
 from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sentinel_questions, server_questions
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
+from shardwright.modes.settings.control.read_clients import loads_with_clients
 from shardwright.ports import Answer, Command, Transport
 from shardwright.server.error_replies import silence_reason
 from shardwright.server.replies import Unreadable, printable

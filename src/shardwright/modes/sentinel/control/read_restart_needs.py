@@ -7,17 +7,17 @@ from dataclasses import dataclass, replace
 
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.modes.replication.control import read_restart_needs as shared
-from shardwright.modes.replication.restart_needs import (
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.state import SentinelView, State
+from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.settings.control import read_restart_needs as shared
+from shardwright.modes.settings.restart_needs import (
     has_wanted_version,
     is_same_process,
     reasons_by_binary,
     reasons_by_view,
 )
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.control.observe import observe
-from shardwright.modes.sentinel.state import SentinelView, State
-from shardwright.modes.sentinel.topology import Topology
 
 NEW_CERTIFICATE = ("it reads its new certificate at the start",)
 NEW_TLS = ("it reads its new TLS settings at the start",)

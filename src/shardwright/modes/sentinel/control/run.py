@@ -15,8 +15,6 @@ from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.restart_needs import outdated_findings
-from shardwright.modes.replication.setting_hazards import setting_hazards
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
@@ -30,6 +28,8 @@ from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.verify import verify
+from shardwright.modes.settings.restart_needs import outdated_findings
+from shardwright.modes.settings.setting_hazards import setting_hazards
 
 
 @dataclass(frozen=True, slots=True)

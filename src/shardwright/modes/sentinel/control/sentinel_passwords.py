@@ -18,8 +18,8 @@ from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePa
 from shardwright.model.sentinel_steps import TellPassword
 from shardwright.model.wire import Reply, ReplyError, Silence
 from shardwright.model.wording import count
-from shardwright.modes.replication.control.password_rotation import Rotation, Survey, refused
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation, Survey, refused
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_USERS, password_commands
 from shardwright.modes.sentinel.sentinel_users import reworded, sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import Topology

@@ -10,15 +10,15 @@ from dataclasses import replace
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.hosts import preflight
-from shardwright.platforms.hosts.changes import binary_changed
+from shardwright.platforms.hosts.changes.plan import binary_changed
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.parallel import run_parallel
-from shardwright.platforms.hosts.data_directories import shared_directories
-from shardwright.platforms.hosts.host_findings import HostSummary
-from shardwright.platforms.hosts.running_instances import is_running
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.stale_mounts import stale_errors
+from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state.data_directories import shared_directories
+from shardwright.platforms.hosts.state.host_findings import HostSummary
+from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.spec.model import HostSpec
 
 START_HINT = f"shardwright deploy {ENVIRONMENT}  starts it"

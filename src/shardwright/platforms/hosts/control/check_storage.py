@@ -9,13 +9,13 @@ from shardwright.errors import ObservationError, PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.hosts.blueprint import Blueprint
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
-from shardwright.platforms.hosts.host_questions import script_text
-from shardwright.platforms.hosts.preflight import blind_spot
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.stale_mounts import stale_errors
-from shardwright.platforms.hosts.storage_verdict import StorageState, judge, parse, with_wanted_export
+from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.state.preflight import blind_spot
+from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
+from shardwright.platforms.hosts.storage.verdict import StorageState, judge, parse, with_wanted_export
 from shardwright.spec.model import ClusterSpec, HostSpec
 from shardwright.spec.mounts import StorageUse
 

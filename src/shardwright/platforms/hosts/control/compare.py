@@ -10,9 +10,10 @@ import shlex
 from collections.abc import Iterable
 
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts import drift_rows, restarts
-from shardwright.platforms.hosts.blueprint import Blueprint, File
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File
+from shardwright.platforms.hosts.changes import restarts
 from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.state import drift_rows
 from shardwright.ports import Shell
 from shardwright.server.config_lines import ConfigFile
 from shardwright.server.host_drift import HostDrift

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.placement import PlaceForecast
-from shardwright.platforms.hosts.changes import awaits_program
+from shardwright.platforms.hosts.changes.plan import awaits_program
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.spec.model import HostSpec

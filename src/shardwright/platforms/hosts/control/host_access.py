@@ -13,18 +13,19 @@ from dataclasses import dataclass, field
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.script_output import Output
-from shardwright.platforms.hosts import batch_limits, change_script, host_questions, preflight
-from shardwright.platforms.hosts.blueprint import Blueprint
-from shardwright.platforms.hosts.changes import Change, HostChanges, changes
-from shardwright.platforms.hosts.data_directories import data_on_nfs, foreign_data, moved_data
-from shardwright.platforms.hosts.host_blueprints import HostBlueprints
-from shardwright.platforms.hosts.host_findings import HostSummary
-from shardwright.platforms.hosts.host_warnings import host_warnings
-from shardwright.platforms.hosts.parse_host_state import parse
-from shardwright.platforms.hosts.refused_changes import product_switches
+from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
+from shardwright.platforms.hosts.changes import batch_limits, change_script
+from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
 from shardwright.platforms.hosts.script_errors import change_error, subject
-from shardwright.platforms.hosts.sidecars import interrupted_proxies
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.state import host_questions, preflight
+from shardwright.platforms.hosts.state.data_directories import data_on_nfs, foreign_data, moved_data
+from shardwright.platforms.hosts.state.host_findings import HostSummary
+from shardwright.platforms.hosts.state.host_warnings import host_warnings
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.state.refused_changes import product_switches
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager

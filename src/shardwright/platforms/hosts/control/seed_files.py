@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.actions import Seed, StartInstances
-from shardwright.platforms.hosts.batch_limits import LOOK_SECONDS
-from shardwright.platforms.hosts.blueprint import Instance
-from shardwright.platforms.hosts.change_script import explain_failure, seed_library
-from shardwright.platforms.hosts.changes import Change, Stage
+from shardwright.platforms.hosts.blueprint.model import Instance
+from shardwright.platforms.hosts.changes.actions import Seed, StartInstances
+from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
+from shardwright.platforms.hosts.changes.change_script import explain_failure, seed_library
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
 from shardwright.platforms.hosts.control.parallel import run_parallel
-from shardwright.platforms.hosts.removal import stop_change
 from shardwright.platforms.hosts.script_errors import change_error
 from shardwright.ports import RequireLock, Upload
 

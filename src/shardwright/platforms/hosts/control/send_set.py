@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, cast
 from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bootstrap import AS_ROOT, BEGINS, COMMAND, boot_line, script_input
 from shardwright.platforms.hosts.control.lock import start_locally
-from shardwright.platforms.hosts.host_questions import script_text
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.server.replies import printable
 from shardwright.spec.model import HostSpec
 

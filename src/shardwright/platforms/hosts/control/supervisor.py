@@ -12,13 +12,14 @@ from typing import NamedTuple
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.platforms.hosts import host_questions, restarts
-from shardwright.platforms.hosts.blueprint import Blueprint, Instance
+from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.changes import restarts
 from shardwright.platforms.hosts.control.parallel import run_parallel
-from shardwright.platforms.hosts.host_blueprints import HostBlueprints
-from shardwright.platforms.hosts.parse_host_state import parse
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.state import HostState
+from shardwright.platforms.hosts.state import host_questions
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
 from shardwright.ports import Shell
 from shardwright.spec.model import ClusterSpec, HostSpec
 

@@ -1,0 +1,220 @@
+"""Makes a spec for a running cluster that shardwright did not create, so that the first plan is empty. Pure.
+
+A spec can't describe every cluster. Then the adoption is refused, with all reasons at once. It never approximates,
+because the first apply would force the approximation on live data. Doubts that risk no data are findings, such as
+settings that differ between nodes, or two members of a shard on one host.
+
+`modes.cluster.control.discover` asks the cluster, and `spec.adopted_text` writes the spec as text.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from ipaddress import ip_address
+
+from shardwright.app.environment import topology_of
+from shardwright.engines import Version
+from shardwright.errors import merged
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Plan
+from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
+from shardwright.model.secret import Secret
+from shardwright.modes.cluster.adopt_refusals import members_of, refusals
+from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
+from shardwright.modes.cluster.merge_views import merge_views
+from shardwright.modes.cluster.observation import Observation
+from shardwright.modes.cluster.placement import OWN_DEFAULTS
+from shardwright.modes.cluster.plan import plan
+from shardwright.modes.cluster.plan.reshard import TOLERANCE
+from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.settings.adopt_settings import AdoptedSettings, adopted_settings
+from shardwright.platforms.hosts.seats import endpoints_of
+from shardwright.server.running_settings import ServerFacts
+from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security
+
+
+@dataclass(frozen=True, slots=True)
+class AdoptedSpec:
+    """The spec, and findings for the user, the most severe first."""
+
+    spec: ClusterSpec
+    findings: tuple[Finding, ...]
+
+
+def adopted_spec(
+    name: str, seen: Observation, *, password: Secret | None = None, unlike: Collection[Seat] = ()
+) -> AdoptedSpec:
+    """Return the spec that describes the cluster in `seen`.
+
+    Args:
+        name: name of the cluster and of its environment.
+        seen: views of all members, with every setting in `running_settings.readable_settings`.
+        password: the password that the members accepted.
+        unlike: nodes that have another password for replication.
+
+    Raises:
+        PlanError: a spec can't describe this cluster; lists every reason.
+    """
+    state = merge_views(seen)
+    found = [*refusals(state)]
+    if found:
+        raise merged(found, subject="preconditions of an adoption")
+    teams = members_of(state)
+    settings = adopted_settings(state.views, OWN_DEFAULTS)
+    spec = _spec(name, state, teams, settings, password)
+    notes = [
+        *settings.findings,
+        *_slots(spec, with_seats(spec, seen)),
+        *_placement(spec, teams),
+        *access_findings(spec, unlike),
+    ]
+    order = list(Severity)[::-1]
+    return AdoptedSpec(spec, tuple(sorted(notes, key=lambda finding: order.index(finding.severity))))
+
+
+def _spec(
+    name: str, state: ClusterState, teams: list[list[NodeState]], settings: AdoptedSettings, password: Secret | None
+) -> ClusterSpec:
+    nodes = list(state.nodes.values())
+    hosts = _hosts(state)
+    loopback = all(ip_address(h.address).is_loopback for h in hosts)
+    return ClusterSpec(
+        name=name,
+        engine=adopted_engine([node.view for node in nodes]),
+        shards=len(teams),
+        replicas=len(teams[0]) - 1,
+        hosts=hosts,
+        bus_offset=nodes[0].view.myself.bus_port - nodes[0].view.port,
+        settings=settings.settings,
+        persistence=settings.persistence,
+        security=Security(password, open=password is None and not loopback),
+        spread=_spread(hosts, teams),
+    )
+
+
+def first_plan(spec: ClusterSpec, seen: Observation) -> Plan:
+    """Return what an apply of `spec` would do to the cluster in `seen`.
+
+    Raises:
+        ShardwrightError: see `plan`.
+    """
+    state = with_seats(spec, seen)
+    return plan(keep_observed_shards(topology_of(spec), state), state)
+
+
+def with_seats(spec: ClusterSpec, seen: Observation) -> ClusterState:
+    """Return the state in `seen`, with servers named as in `spec`. In `seen`, they are named after their addresses."""
+    named = {(at.host, at.port): seat for seat, at in endpoints_of(spec).items()}
+    views = {named[view.address, view.port]: view for view in seen.views.values()}
+    return merge_views(Observation({seat: replace(view, seat=seat) for seat, view in views.items()}, {}))
+
+
+def _hosts(state: ClusterState) -> tuple[HostSpec, ...]:
+    """Return one host per address, with the zone that its servers report (Valkey's `availability-zone`)."""
+    ports: dict[str, list[int]] = defaultdict(list)
+    zones: dict[str, str] = {}
+    names: dict[str, str] = {}
+    for node in state.nodes.values():
+        ports[node.view.address].append(node.view.port)
+        zones.setdefault(node.view.address, node.view.settings.get("availability-zone", ""))
+        names.setdefault(node.view.address, node.view.myself.hostname)
+    ordered = sorted(ports, key=lambda address: (ip_address(address).version, int(ip_address(address))))
+    return tuple(
+        HostSpec(
+            f"h{n}",
+            address,
+            tuple(sorted(ports[address])),
+            zone=zones[address],
+            connect=address,
+            hostname=names[address],
+        )
+        for n, address in enumerate(ordered, 1)
+    )
+
+
+def adopted_engine(views: Sequence[ServerFacts]) -> EngineChoice:
+    """Allow all versions from the lowest series that runs to the highest one."""
+    series = sorted({Version.parse(view.version).series for view in views})
+    (low, minor), (high, last) = series[0], series[-1]
+    return EngineChoice(Product(views[0].product), f">={low}.{minor},<{high}.{last + 1}")
+
+
+def _spread(hosts: tuple[HostSpec, ...], teams: list[list[NodeState]]) -> Domain:
+    """Return the widest failure domain in which no shard has two members now."""
+    by_address = {host.address: host for host in hosts}
+    if all(host.zone for host in hosts) and all(
+        len({by_address[m.view.address].zone for m in team}) == len(team) for team in teams
+    ):
+        return Domain.ZONE
+    apart = all(len({m.view.address for m in team}) == len(team) for team in teams)
+    return Domain.HOST if apart else Domain.NONE
+
+
+def _slots(spec: ClusterSpec, state: ClusterState) -> Iterator[Finding]:
+    shares = {
+        f"{shard.primary} ({state.nodes[shard.primary].view.at})": (
+            sum(len(state.nodes[m].slots) for m in shard.members),
+            shard.quota,
+        )
+        for shard in keep_observed_shards(topology_of(spec), state).shards
+    }
+    off = {where: pair for where, pair in shares.items() if abs(pair[0] - pair[1]) > pair[1] * TOLERANCE}
+    if off:
+        moved = sum(max(0, owned - quota) for owned, quota in shares.values())
+        each = "; ".join(f"{where} owns {owned:,}, its share is {quota:,}" for where, (owned, quota) in off.items())
+        yield Finding(
+            "adopt-slots-uneven",
+            Severity.WARNING,
+            spec.name,
+            f"cluster.yml gives every shard the same number of slots, but here {each}: the first apply moves {moved:,} "
+            "slots",
+            f"to see the cost first: shardwright plan {ENVIRONMENT}; nothing changes until you run apply",
+        )
+
+
+def _placement(spec: ClusterSpec, teams: list[list[NodeState]]) -> Iterator[Finding]:
+    together = [team for team in teams if len({m.view.address for m in team}) < len(team)]
+    if together and len(spec.hosts) > 1:
+        where = "; ".join(", ".join(str(m.seat) for m in team) for team in together[:6])
+        yield Finding(
+            "adopt-members-together",
+            Severity.WARNING,
+            spec.name,
+            f"{len(together)} of {len(teams)} shards have several members on one host ({where}), so cluster.yml has "
+            "spread: none",
+            "if that host fails, all copies are lost: write  spread: host  and see what that moves: "
+            f"shardwright plan {ENVIRONMENT}",
+        )
+
+
+def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Finding]:
+    """Who can log in to the adopted servers, and who manages their hosts. For `unlike`, see `adopted_spec`."""
+    if spec.security.open:
+        yield Finding(
+            "adopt-open",
+            Severity.WARNING,
+            spec.name,
+            "the servers accept commands without a password from other machines, so cluster.yml has security: "
+            "{open: true}",
+            "give it a password, or make sure that a firewall admits only your clients",
+        )
+    if unlike:
+        where = ", ".join(str(e) for e in sorted(unlike)[:6])
+        yield Finding(
+            "adopt-replication-password",
+            Severity.WARNING,
+            spec.name,
+            f"{len(unlike)} nodes have another password for replication (masterauth) than the one given: {where}",
+            "CONFIG SET masterauth to the cluster's password on these nodes, or a failover will cut them off",
+        )
+    yield Finding(
+        "adopt-hosts-not-managed",
+        Severity.INFO,
+        spec.name,
+        "plan, apply, verify and drift now work on this cluster. shardwright does not manage the files and services "
+        "of its hosts, and deploy/cluster.py refuses ports that another service uses",
+        "to hand the hosts over to shardwright, replace them by new ones, one at a time",
+    )

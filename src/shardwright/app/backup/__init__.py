@@ -1,0 +1,1 @@
+"""The use cases of backups: create, check, drill and schedule them."""

@@ -1,0 +1,46 @@
+"""The use case `backup check`: proves that a backup set can be restored. Needs only this machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from shardwright.app.backup.local_engine import local_engine
+from shardwright.backups.control.ask_servers import read_loads
+from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.control.snapshot_keys import count_per_slot
+from shardwright.backups.control.snapshot_server import SEAT, check_snapshot, loaded_snapshot
+from shardwright.errors import PlanError
+from shardwright.model.backup import ShardSnapshot
+from shardwright.model.progress import Moment, Progress, ProgressEvent
+from shardwright.model.wording import count
+from shardwright.ports import Transport
+
+
+def check_backup(source: SetReader, progress: Progress, server: Path | None = None) -> None:
+    """Let the engine check each snapshot, load it, and count its keys. For `server`, see `local_engine`.
+
+    Raises:
+        ShardwrightError: a snapshot can't be loaded, or differs from the manifest.
+    """
+    with local_engine(server) as program:
+        for shard in source.backup.shards:
+            phase = f"load {shard.shard}"
+            progress(ProgressEvent(Moment.STARTED, phase))
+            with source.plain(shard.file) as file:
+                check_snapshot(program, file)
+                with loaded_snapshot(program, file) as reader:
+                    fault = next(_differences(shard, reader), "")
+            if fault:
+                hint = f"use another backup: shardwright backup list {source.folder.parent}"
+                raise PlanError("backup-damaged", f"{source.folder}: {shard.shard} has {fault}", hint=hint)
+            progress(ProgressEvent(Moment.FINISHED, phase, count(shard.counts.keys, "key")))
+
+
+def _differences(shard: ShardSnapshot, reader: Transport) -> Iterator[str]:
+    load, wanted = read_loads(reader, [SEAT])[SEAT], shard.counts.keys - shard.counts.expiring
+    if load.keys - load.expiring != wanted:
+        yield f"{load.keys - load.expiring:,} keys without a time to live, wanted {wanted:,}"
+    for slot, noted, found in zip(shard.slots, shard.keys_per_slot, count_per_slot(reader, shard.slots), strict=False):
+        if found != noted:
+            yield f"{found:,} keys without a time to live in slot {slot}, wanted {noted:,}"

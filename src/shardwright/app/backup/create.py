@@ -1,0 +1,213 @@
+"""The use case `backup`: saves a snapshot of every shard, as one set in a local directory.
+
+Only one server at a time makes a snapshot, so no host needs memory for two. After the last snapshot, the slots must
+have the same owners as before the first one. Otherwise, keys could be in two snapshots, or in none.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from shardwright.adapters import run_metadata
+from shardwright.app.backup.data_access import (
+    connect,
+    finish_restore,
+    free_memory,
+    members,
+    undisturbed,
+    unfinished_restore,
+)
+from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.backup.second_copy import copy_backup, read_destination
+from shardwright.app.session import Session
+from shardwright.backups.control.ask_servers import UNANSWERED, ask, read_functions, read_info, read_loads
+from shardwright.backups.control.backup_directory import create_set, delete_old_sets, interrupted_set
+from shardwright.backups.control.copy_shard import NOT_SENT, ShardCopier
+from shardwright.backups.control.set_writer import SetWriter
+from shardwright.backups.manifest import SPEC, USERS
+from shardwright.backups.sources import copy_step
+from shardwright.errors import ApplyError, PlanError, ShardwrightError
+from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.shard_state import ShardState
+from shardwright.modes.run_context import RunContext
+from shardwright.ports import Transport
+from shardwright.server.function_libraries import hashes
+from shardwright.server.replies import product_of, text_of
+
+TRIES = 2
+SETTLE_SECONDS, PAUSE = 60.0, 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """The options of a backup.
+
+    Attributes:
+        directory: gets the folder of the set; created if it is missing.
+        server: see `local_engine`.
+        keep: see `delete_old_sets`; None: delete nothing.
+        resume: whether to complete the last set, if that was interrupted.
+        recipients, signing_key, group: see `SetWriter`.
+        copy_to, via: see `read_destination`.
+    """
+
+    directory: Path
+    server: Path | None = None
+    keep: int | None = None
+    resume: bool = False
+    recipients: Path | None = None
+    signing_key: Path | None = None
+    group: str = ""
+    copy_to: str = ""
+    via: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupPlan:
+    """What a backup copies: one step for each shard."""
+
+    steps: tuple[CopyShard, ...]
+    shards: tuple[ShardState, ...]
+
+
+def plan_backup(session: Session, transport: Transport) -> BackupPlan:
+    """Choose the server that copies each shard; changes nothing.
+
+    Raises:
+        ShardwrightError: the cluster is not whole or half restored, or a server lacks memory.
+    """
+    shards = session.mode.settled_shards(transport)
+    if name := unfinished_restore(shards, transport):
+        text = f"the cluster holds only a part of the backup {name}"
+        raise PlanError("restore-unfinished", text, hint=f"{finish_restore(name)}  Then back up")
+    loads = read_loads(transport, members(shards))
+    memory = free_memory(session, loads)
+    return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in shards), shards)
+
+
+def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
+    """Save a backup set. If that fails, remove it; but after a full disk, keep the shards that are complete.
+
+    Returns:
+        The folder of the set, and its manifest.
+
+    Raises:
+        ShardwrightError: the cluster is not whole, a server refused, slots kept moving, or a file can't be written.
+    """
+    spec = session.environment.spec
+    cluster, second = spec.name, read_destination(spec, options.copy_to, options.via)
+    with undisturbed(session) as context:
+        plan = plan_backup(session, context.transport)
+        resumed = interrupted_set(options.directory, cluster) if options.resume else None
+        folder = resumed or create_set(options.directory, f"{cluster}-{session.run_id}", shared=bool(options.group))
+        writer = SetWriter(folder, options.recipients, options.signing_key, options.group)
+        try:
+            writer.check()
+            with local_engine(options.server) as program:
+                copier = ShardCopier(context, partial(connect, session), writer, program, session.warn)
+                backup = _copied(session, plan, copier)
+            writer.finish(backup)
+        except BaseException as error:
+            full = isinstance(error, ApplyError) and error.code == "backup-not-written"
+            if not (resumed or (full and any(folder.glob("*.rdb*")))):
+                shutil.rmtree(folder, ignore_errors=True)
+            raise
+        if second is None:
+            _keep_newest(folder, cluster, options.keep, context)
+            return folder, backup
+    with session.progress() as progress, session.context(progress) as context:  # a slow copy must not block deploys
+        copy_backup(spec, folder, backup, second, options.keep, context)
+        try:
+            with session.locked():
+                _keep_newest(folder, cluster, options.keep, context)
+        except PlanError as error:
+            session.warn(f"no old backup was deleted: {error.message}")
+    return folder, backup
+
+
+def _keep_newest(folder: Path, cluster: str, keep: int | None, context: RunContext) -> None:
+    """Delete old sets. The caller holds the lock, because a backup that is still running looks like an interrupted one."""
+    for old in delete_old_sets(folder, cluster, keep) if keep is not None else ():
+        context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
+
+
+def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSet:
+    """Copy all shards. Try again once if slots or primaries changed meanwhile, or if a snapshot was not complete.
+
+    Raises:
+        ShardwrightError: ``backup-slots-moved``, or see `ShardCopier.copy`.
+    """
+    for left in reversed(range(TRIES)):
+        try:
+            snapshots = [_copy(plan, n, copier) for n in range(len(plan.steps))]
+        except ShardwrightError as error:
+            if error.code not in (NOT_SENT, UNANSWERED) or not left:
+                raise
+            snapshots = []
+        after = _settled_shards(session, copier.context)
+        if snapshots and _ownership(plan.shards) == _ownership(after):
+            return _described(session, after, snapshots, copier)
+        if left:
+            plan = plan_backup(session, copier.context.transport)
+    text = f"slots or primaries changed during the backup, {TRIES} times in a row"
+    hint = f"wait until nothing changes the cluster, then back up again. To check: shardwright status {ENVIRONMENT}"
+    raise ApplyError("backup-slots-moved", text, hint=hint)
+
+
+def _copy(plan: BackupPlan, index: int, copier: ShardCopier) -> ShardSnapshot:
+    shard, ownership = plan.shards[index], _ownership(plan.shards)
+    if snapshot := copier.writer.noted(shard.name, ownership):
+        copier.context.progress(ProgressEvent(Moment.FINISHED, f"keep {shard.name} of {snapshot.made}"))
+        return snapshot
+    snapshot = copier.copy(plan.steps[index], shard, members(plan.shards))
+    copier.writer.note(snapshot, ownership)
+    return snapshot
+
+
+def _ownership(shards: Sequence[ShardState]) -> str:
+    return "; ".join(shard.ownership for shard in shards)
+
+
+def _settled_shards(session: Session, context: RunContext) -> tuple[ShardState, ...]:
+    """Look at the shards again. If a failover is under way, wait until it is over.
+
+    Raises:
+        PlanError: ``slots-unsettled``: the cluster is still not whole after a minute.
+    """
+    limit = context.clock.now() + SETTLE_SECONDS
+    while True:
+        try:
+            return session.mode.settled_shards(context.transport)
+        except PlanError:
+            if context.clock.now() > limit:
+                raise
+        context.clock.sleep(PAUSE)
+
+
+def _described(
+    session: Session, shards: Sequence[ShardState], snapshots: Sequence[ShardSnapshot], copier: ShardCopier
+) -> BackupSet:
+    """Add the users and `cluster.yml` to the set, and return its manifest."""
+    transport, writer, first = copier.context.transport, copier.writer, shards[0].primary
+    (listed,) = ask(transport, first, ("ACL", "LIST"))
+    users = [text_of(line) for line in listed] if isinstance(listed, list) else []
+    files = {USERS: "".join(f"{line}\n" for line in users).encode(), SPEC: session.environment.path.read_bytes()}
+    product, version = product_of(read_info(transport, first))
+    return BackupSet(
+        name=writer.folder.name,
+        cluster=session.environment.spec.name,
+        made=min(snapshot.made for snapshot in snapshots),
+        product=product,
+        version=version,
+        tool_version=run_metadata.tool_version(),
+        shards=tuple(snapshots),
+        functions=hashes({n: code for shard in shards for n, code in read_functions(transport, shard.primary).items()}),
+        users=tuple(line.split()[1] for line in users),
+        files=dict(writer.add(name, data) for name, data in files.items()),
+    )

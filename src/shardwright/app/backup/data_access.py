@@ -1,0 +1,77 @@
+"""What backups and restores share: the lock, connections, the servers' memory, and the restore marker."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+
+from shardwright.adapters.logged_in_socket import logged_in
+from shardwright.app.session import Session
+from shardwright.backups.control.ask_servers import ask
+from shardwright.errors import ShardwrightError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.seat import Seat
+from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import slot_of
+from shardwright.modes.run_context import RunContext
+from shardwright.ports import Transport
+from shardwright.server.commands import RESTORING
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import printable, text_of
+
+
+@contextmanager
+def undisturbed(session: Session) -> Iterator[RunContext]:
+    """Hold the cluster's lock, find the servers, and provide the `RunContext`.
+
+    Raises:
+        ShardwrightError: ``locked``, or the platform can't find the servers.
+    """
+    with session.locked() as warned, session.progress() as progress, session.context(progress) as context:
+        for finding in warned:
+            session.warn(finding.message)
+        session.find_servers(progress)
+        yield context
+
+
+def connect(session: Session, seat: Seat) -> socket.socket:
+    """Open a stream to a server, and log in. For errors, see `logged_in`."""
+    return logged_in(seat, session.open_stream, session.environment.spec.security.login)
+
+
+def members(shards: Sequence[ShardState]) -> list[Seat]:
+    """Return all primaries, and all replicas that are in sync."""
+    return [seat for shard in shards for seat in (shard.primary, *shard.replicas)]
+
+
+def free_memory(session: Session, loads: Mapping[Seat, ServerLoad]) -> Mapping[Seat, int]:
+    """Return the free bytes on each server's host, or within its pod's limit. Omits unknown values."""
+    pods, supervisor = session.environment.spec.kubernetes, session.platform.supervisor
+    if pods is not None:
+        return {seat: max(0, pods.memory - load.memory) for seat, load in loads.items() if pods.memory}
+    try:
+        starts = supervisor.started() if supervisor is not None else {}
+    except ShardwrightError as error:
+        session.warn(f"the hosts' memory was not checked: {error.message}")
+        return {}
+    return {seat: start.memory for seat, start in starts.items() if start.memory}
+
+
+def note_keeper(shards: Sequence[ShardState]) -> Seat:
+    """Return the primary that keeps the restore marker."""
+    return next(shard.primary for shard in shards if slot_of(RESTORING.encode()) in shard.slots)
+
+
+def unfinished_restore(shards: Sequence[ShardState], transport: Transport) -> str:
+    """Return the name of the set whose restore has begun and not ended; empty if there is none."""
+    (name,) = ask(transport, note_keeper(shards), ("GET", RESTORING))
+    return printable(text_of(name)) if name else ""
+
+
+def finish_restore(begun: str) -> str:
+    """Return the hint on how to finish a restore. `begun` is what `unfinished_restore` returns."""
+    first = begun.partition("; ")[0]
+    consent = "" if " --shard " in first else " --allow serves-partial-data"
+    command = f"shardwright restore {ENVIRONMENT} --from DIRECTORY/{first}{consent}"
+    return f"finish that restore (add any other options that you used): {command}"

@@ -1,0 +1,105 @@
+"""The use case `backup drill`: proves that a backup can be restored, in a throw-away cluster on this machine."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from shardwright.adapters.clock import RealClock
+from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.backup.recovery import Measured, recorded_drill
+from shardwright.app.environment import Environment
+from shardwright.app.restore.keys import open_backup, restore
+from shardwright.app.run_and_record import Done, carry_out
+from shardwright.app.session import Options, Progresses, Session
+from shardwright.backups.control.backup_directory import find_set
+from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
+from shardwright.model.backup import BackupSet
+from shardwright.model.report import Finding, Severity
+from shardwright.model.run import Command
+from shardwright.model.secret import Secret
+from shardwright.model.wording import count, duration
+from shardwright.modes.mode import RunResult
+from shardwright.modes.run_context import RunContext
+from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.spec.load import loads
+
+SPEC = """\
+name: {name}
+engine: bundled
+shards: {shards}
+replicas: 0
+spread: none
+bus_offset: {shards}
+hosts: [{{name: drill, address: {address}, connect: "@local", ports: [{ports}]}}]
+security: {{password: {{env: PASSWORD}}}}
+persistence: {{aof: false, save: []}}
+"""
+
+
+def drill_backup(
+    environment: Environment, place: Path, options: Options, progress: Progresses, server: Path | None = None
+) -> Done:
+    """Restore a backup into a throw-away cluster, verify that cluster, and write the run's record.
+
+    Args:
+        environment: the environment of the cluster. Its servers are not contacted.
+        place: see `find_set`.
+        options: the options of the run.
+        progress: see `Session`.
+        server: see `local_engine`.
+
+    Raises:
+        ShardwrightError: there is no complete backup, or it can't be restored.
+    """
+    with recorded_drill(environment.spec, place) as measured:
+        done = _drill(environment, place, options, progress, server, measured)
+        measured.report = done.report
+    return done
+
+
+def _drill(
+    environment: Environment,
+    place: Path,
+    options: Options,
+    progress: Progresses,
+    server: Path | None,
+    measured: Measured,
+) -> Done:
+    folder = find_set(place, environment.spec.name)
+    source = open_backup(folder, options)
+    backup = source.backup
+    with local_engine(server) as program, _throw_away_cluster(program, backup, environment) as made:
+        session = Session(made, HostsPlatform(), Command.BACKUP_DRILL, options, progress)
+
+        def work(context: RunContext, told: tuple[Finding, ...]) -> RunResult:
+            began = time.monotonic()
+            session.mode.deploy(context, extra_findings=told, saved_plan=None)
+            restore(session, source, program)
+            measured.seconds, measured.keys = time.monotonic() - began, backup.keys
+            took = duration(measured.seconds)
+            text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
+            restored = Finding("restored", Severity.INFO, backup.cluster, text)
+            return session.mode.verify(context, extra_findings=(*told, restored))
+
+        return carry_out(session, work)
+
+
+@contextmanager
+def _throw_away_cluster(program: Path, backup: BackupSet, environment: Environment) -> Iterator[Environment]:
+    """Provide the environment of new servers on this machine: one for each shard of the backup, and at least three."""
+    password, ports = secrets.token_hex(32), free_ports(max(3, len(backup.shards)))
+    databases = max(shard.databases for shard in backup.shards)
+    named = ", ".join(map(str, ports))
+    text = SPEC.format(name=environment.spec.name, shards=len(ports), address=ADDRESS, ports=named)
+    spec, _ = loads(text, env={"PASSWORD": password})
+    with (
+        TemporaryDirectory(prefix="shardwright-") as directory,
+        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock(), databases),
+    ):
+        yield replace(environment, spec=spec, warnings=())

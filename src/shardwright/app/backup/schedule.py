@@ -1,0 +1,131 @@
+"""The use cases `backup schedule` and `backup metrics`: systemd timers or CronJobs for the section `backup`.
+
+They only write files. The jobs run on a machine that is not a host of the cluster, so no deploy installs them.
+"""
+
+from __future__ import annotations
+
+import getpass
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from shardwright.app.backup.recovery import observe
+from shardwright.app.environment import Environment
+from shardwright.backups.recovery import metrics
+from shardwright.errors import ApplyError, PlanError
+from shardwright.rendering import render
+from shardwright.report.files import write_atomically
+from shardwright.spec.backup_schedule import BackupSchedule, Period
+from shardwright.spec.load import load_with_warnings
+
+DRILL_DELAY = 30
+"""Minutes from the start of a backup to the start of a drill."""
+_TIMES = {
+    Period.HOURLY: ("*-*-* *:{1:02}:00 UTC", "{1} * * * *"),
+    Period.DAILY: ("*-*-* {0:02}:{1:02}:00 UTC", "{1} {0} * * *"),
+    Period.WEEKLY: ("Sun *-*-* {0:02}:{1:02}:00 UTC", "{1} {0} * * 0"),
+}
+"""For systemd and for cron, with placeholders for hour and minute."""
+
+
+def schedule_of(environment: Environment) -> BackupSchedule:
+    """Return the section `backup`.
+
+    Raises:
+        PlanError: ``backup-not-scheduled``.
+    """
+    if environment.spec.backup is None:
+        text = f"{environment.path} has no section backup, which names the directory of the backups"
+        hint = "add  backup: {to: /backups}  there; for a single run, give the directory with --to or --from"
+        raise PlanError("backup-not-scheduled", text, hint=hint)
+    return environment.spec.backup
+
+
+def scheduled_arguments(file: Path, *, drill: bool) -> tuple[str, ...]:
+    """Return the command line arguments that a `cluster.yml` gives a backup, or a drill.
+
+    Raises:
+        ShardwrightError: ``backup-not-scheduled``, or the file has mistakes.
+    """
+    schedule = schedule_of(Environment(file, load_with_warnings(file, passwords=False)[0]))
+    if drill:
+        return "--from", schedule.directory, *schedule.drill_options
+    return "--to", schedule.directory, "--keep", str(schedule.keep), *schedule.options
+
+
+def _jobs(environment: Environment, place: Path) -> Iterator[dict[str, object]]:
+    """The values for the templates of the backup and of the drill. `place` is the `cluster.yml` that the jobs read."""
+    schedule = schedule_of(environment)
+    for job, period, minutes, verb in (
+        ("backup", schedule.period, schedule.at, "create"),
+        ("backup-drill", schedule.drill, schedule.at + DRILL_DELAY, "drill"),
+    ):
+        calendar, cron = (text.format(minutes // 60 % 24, minutes % 60) for text in _TIMES[period])
+        yield {
+            "cluster": environment.spec.name,
+            "directory": schedule.directory,
+            "place": place,
+            "job": job,
+            "arguments": ["backup", verb, str(place)],
+            "calendar": calendar,
+            "cron": cron,
+            "seconds": period.seconds,
+        }
+
+
+def timer_files(environment: Environment, metrics_file: Path | None) -> dict[str, str]:
+    """Return systemd units by file name. They run this installation, as this user, in the working directory.
+
+    Raises:
+        PlanError: ``backup-not-scheduled``.
+    """
+    here = {
+        "python": sys.executable,
+        "user": getpass.getuser(),
+        "project": str(Path.cwd()),
+        "metrics": metrics_file and metrics_file.absolute(),
+    }
+    return {
+        f"shardwright-{job['job']}-{job['cluster']}.{kind}": render(f"systemd/backup.{kind}.j2", {**job, **here})
+        for job in _jobs(environment, environment.path.absolute())
+        for kind in ("service", "timer")
+    }
+
+
+def cron_job_files(environment: Environment, image: str) -> dict[str, str]:
+    """Return CronJob manifests by file name. `image` has shardwright, and the project in its working directory.
+
+    Raises:
+        PlanError: ``backup-not-scheduled``.
+    """
+    pods = environment.spec.kubernetes
+    there = {"image": image, "in_pods": pods is not None, "namespace": pods.namespace if pods else ""}
+    return {
+        f"cronjob-{job['cluster']}-{job['job']}.yaml": render("kubernetes/backup-cron-job.yaml.j2", {**job, **there})
+        for job in _jobs(environment, Path(environment.place) / environment.path.name)
+    }
+
+
+def metrics_text(environment: Environment) -> str:
+    """Return the metrics of backups and drills, in the text format of Prometheus.
+
+    Raises:
+        ShardwrightError: ``backup-not-scheduled``, ``backups-unreadable``.
+    """
+    schedule = schedule_of(environment)
+    return metrics(observe(environment.spec.name, Path(schedule.directory)), schedule)
+
+
+def write_files(directory: Path, files: Mapping[str, str]) -> None:
+    """Write texts by file name, each in one step.
+
+    Raises:
+        ApplyError: ``render-unwritable``.
+    """
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        for name, text in files.items():
+            write_atomically(directory / name, text)
+    except OSError as error:
+        raise ApplyError("render-unwritable", f"{directory}: {error}", hint="give another place with --out") from error

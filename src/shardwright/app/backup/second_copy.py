@@ -1,0 +1,119 @@
+"""The options `--copy-to` and `--via` of a backup: a second copy of the set, made by this machine or by a host.
+
+Through a host, this machine needs neither restic, rclone, their credentials, nor the host's NFS mount.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+from shardwright.app.hosts.hosts_over_ssh import connections
+from shardwright.backups.control import programs
+from shardwright.backups.control.backup_directory import checksum
+from shardwright.backups.manifest import MANIFEST, SIGNATURE
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.backup import BackupSet
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.modes.replication.control.bandwidth import BandwidthLimit
+from shardwright.modes.run_context import RunContext
+from shardwright.platforms.hosts.control.send_set import archive, send_set
+from shardwright.spec.model import ClusterSpec, HostSpec
+
+_CREDENTIALS = re.compile(r"://[^/]*:[^/]*@|^rclone::?[^:]*,")
+"""A URL with a password, or a connection string of rclone."""
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """Where a copy goes.
+
+    Attributes:
+        place: see `programs.read_remote`; or a directory that `storage` declares for backups.
+        host: the host that makes the copy; None: this machine.
+        program: restic or rclone; empty for a directory.
+    """
+
+    place: str
+    host: HostSpec | None
+    program: str
+
+    def __str__(self) -> str:
+        what = f"copy with {self.program}" if self.program else f"copy to {self.place}"  # a remote may show a password
+        return f"{what} on {self.host.name}" if self.host else what
+
+
+def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | None:
+    """Check the options; None if there is no copy. Contacts no host: one that is down must not prevent the backup.
+
+    Raises:
+        PlanError: ``backup-remote-unknown``, ``backup-program-missing``.
+    """
+    if not via:
+        if not place:
+            return None
+        programs.require(program := programs.read_remote(place)[0])
+        return Destination(place, None, program)
+    hosts = {host.name: host for host in spec.hosts if spec.kubernetes is None}
+    if via not in hosts:
+        hint = f"one of: {', '.join(hosts)}" if hosts else "leave out --via: the servers are pods"
+        raise PlanError("backup-remote-unknown", f"cluster.yml has no host {via!r} to make the copy", hint=hint)
+    if _CREDENTIALS.search(place):
+        text = f"--copy-to has a password or parameters, which all users of {via} would see among its processes"
+        hint = f"keep them in /etc/default/shardwright-backup-{spec.name} there, or in the configuration of rclone"
+        raise PlanError("backup-remote-unknown", text, hint=hint)
+    if not place.startswith("/"):
+        return Destination(place, hosts[via], programs.read_remote(place)[0])
+    if (path := str(PurePosixPath(place))) not in spec.backups:
+        hint = f"add  storage: [{{use: backup, path: {path}}}]  to cluster.yml, and deploy"
+        raise PlanError("backup-remote-unknown", f"{path} is not a directory for backups on the hosts", hint=hint)
+    return Destination(path, hosts[via], "")
+
+
+def copy_backup(
+    spec: ClusterSpec, folder: Path, backup: BackupSet, to: Destination, keep: int | None, context: RunContext
+) -> None:
+    """Copy a complete set. `keep` is the number of sets that stay in a directory of a host; None: all.
+
+    Raises:
+        ShardwrightError: see `programs.run` and `send_set`.
+    """
+    context.progress(ProgressEvent(Moment.STARTED, str(to)))
+    try:
+        if to.host is None:
+            for words in programs.copy_commands(folder, to.place, MANIFEST):
+                programs.run(to.program, *words, size=backup.size)
+        else:
+            _through_host(spec, folder, backup, to, keep, context)
+    except ShardwrightError as error:
+        error.context["backup"] = f"complete, but only in {folder}"
+        raise
+    context.progress(ProgressEvent(Moment.FINISHED, str(to)))
+
+
+def _through_host(
+    spec: ClusterSpec, folder: Path, backup: BackupSet, to: Destination, keep: int | None, context: RunContext
+) -> None:
+    assert to.host is not None
+    sums = {shard.file: shard.sha256 for shard in backup.shards} | dict(backup.files)
+    sums |= {name: checksum(folder / name) for name in (SIGNATURE, MANIFEST) if (folder / name).exists()}
+    seconds = programs.limit(backup.size)
+    commands = programs.copy_commands(folder, to.place, MANIFEST) if to.program else ()
+    lines = (" ".join('"$set"' if isinstance(w, Path) else shlex.quote(w) for w in words) for words in commands)
+    variables = {
+        "SW_CLUSTER": spec.name,
+        "SW_NAME": folder.name,
+        "SW_SUMS": "\n".join(f"{value}  {name}" for name, value in sums.items()),
+        "SW_KIB": str(backup.size // 1024 + 1),
+        "SW_DIRECTORY": "" if to.program else to.place,
+        "SW_MOUNT": next((m.target for m in spec.mounts if PurePosixPath(to.place).is_relative_to(m.target)), ""),
+        "SW_KEEP": str(keep or ""),
+        "SW_PROGRAM": to.program,
+        "SW_COMMANDS": "\n".join(f"limited {seconds:.0f} {to.program} {line}" for line in lines),
+    }
+    limit = BandwidthLimit(context.clock, context.bytes_per_second)
+    data = limit.paced(archive(folder / name for name in sums), str(to), context.progress)
+    with connections(spec) as tunnels:
+        send_set(to.host, tunnels, variables, data, seconds * (len(commands) + 1))

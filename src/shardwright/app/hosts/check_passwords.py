@@ -1,0 +1,82 @@
+"""Checks that running servers accept a password of `cluster.yml` before they get a new configuration file.
+
+Without this check, a server could restart with a password that the other servers don't know, and could log in nowhere.
+If a server accepts no password of `cluster.yml`, the deploy is refused. The others learn the new password before files
+are written. If no file of a running server would change, no server is asked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from shardwright.errors import ShardwrightError
+from shardwright.model.seat import Seat
+from shardwright.model.servers import Servers
+from shardwright.modes.security.control.password_rotation import OpenTransport, Rotation, refused
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
+from shardwright.platforms.hosts.changes.plan import Stage, changes
+from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.spec.model import HostSpec, Security
+
+
+def servers_with_new_config(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    """Return the running servers of this host that would get a new configuration file.
+
+    Beside Sentinels, a new guard counts as one: it has the name of the primary.
+    """
+    files = {c.action.path for c in changes(blueprint, state).of(Stage.FILES) if isinstance(c.action, File)}
+    if blueprint.guard in files and blueprint.instances != blueprint.servers:
+        files |= {instance.config for instance in blueprint.servers}
+    return tuple(
+        i
+        for i in blueprint.servers
+        if i.config in files and state.path(i.config).kind == "file" and is_running(i, state, blueprint.manager)
+    )
+
+
+def password_refusals(
+    host: HostSpec,
+    blueprint: Blueprint,
+    state: HostState,
+    open_transport: OpenTransport,
+    *,
+    security: Security,
+) -> tuple[ShardwrightError, ...]:
+    """Return an error if a running server that would get a new file accepts no password of `cluster.yml`.
+
+    Args:
+        host: a host of the spec.
+        blueprint: what the host needs.
+        state: what was found on the host.
+        open_transport: makes a transport that logs in with just this login. Only called if there is a server to ask.
+        security: the passwords.
+    """
+    asked = servers_with_new_config(blueprint, state)
+    if not asked:
+        return ()
+    main = open_transport(security.login)
+    try:
+        refusing = Rotation(security, main, open_transport).survey(instance.seat for instance in asked).refusing
+    finally:
+        main.close()
+    return (refused(refusing, security, f"{subject(host)}: "),) if refusing else ()
+
+
+def config_changes(visits: Iterable[HostInspection]) -> bool:
+    """Return whether any running server would get a new configuration file."""
+    return any(servers_with_new_config(*inspection.seen) for inspection in visits if inspection.seen is not None)
+
+
+def running_seats(visits: Iterable[HostInspection], servers: Servers) -> tuple[Seat, ...]:
+    """Return the servers that run, according to their hosts. Includes all servers of hosts that were not looked at."""
+    found: list[Seat] = []
+    for inspection in visits:
+        if inspection.seen is None:
+            found += [n for n in (*servers.nodes, *servers.spares) if n.host == inspection.spec.name]
+        else:
+            blueprint, state = inspection.seen
+            found += [i.seat for i in blueprint.servers if is_running(i, state, blueprint.manager)]
+    return tuple(found)

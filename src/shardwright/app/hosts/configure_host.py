@@ -1,0 +1,75 @@
+"""The use cases on one host: look at it, and make the changes that it needs. Front ends call them for each host.
+
+Two checks are here because they need more than the host: whether its running servers accept a password of
+`cluster.yml`, and whether the other servers confirm the identity of a server before it is restored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.session import Session
+from shardwright.errors import ShardwrightError
+from shardwright.platforms.hosts.changes.actions import StartInstances
+from shardwright.platforms.hosts.changes.batch_limits import LOCK_WAIT_SECONDS
+from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.control.check_storage import check_mounted
+from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
+from shardwright.platforms.hosts.state.data_directories import instances_with_data
+from shardwright.server.restore_access import is_restoring
+
+
+def inspect_host(
+    session: Session, access: HostAccess, inspection: HostInspection, *, needs_consent: bool
+) -> tuple[ShardwrightError, ...]:
+    """Look at the host, and return the errors that forbid changes there. Without errors, `inspection` keeps the warnings.
+
+    With `needs_consent`, a hazard that the run does not allow is an error. A run that starts no server needs no consent.
+
+    Raises:
+        ObservationError: the host can't be looked at.
+    """
+    access.look(inspection)
+    if errors := access.refusals(inspection):
+        return errors
+    if needs_consent and (errors := access.missing_consents(inspection, session.options.allow)):
+        return errors
+    access.judge(inspection)
+    security = session.environment.spec.security
+    if is_restoring(security) and instances_with_data(*inspection.blueprint_and_state):
+        return ()  # `rebuild.is_complete` decides, once all hosts are known
+    return check_passwords.password_refusals(
+        inspection.spec, *inspection.blueprint_and_state, session.open_transport, security=security
+    )
+
+
+def apply_changes(
+    session: Session,
+    access: HostAccess,
+    inspection: HostInspection,
+    found: Sequence[Change],
+    *,
+    lock_wait: int = LOCK_WAIT_SECONDS,
+) -> None:
+    """Make these changes on a host that was looked at. `inspection.changes` says what was done, even if this fails.
+
+    Args:
+        session: the run's session.
+        access: the connection to the host.
+        inspection: what is known of the host.
+        found: the changes.
+        lock_wait: seconds to wait for another process that installs packages.
+
+    Raises:
+        ShardwrightError: a change failed or is not allowed, or the run has lost the lock.
+    """
+    if any(isinstance(change.action, StartInstances) for change in found):
+        # A disk may have been mounted since the first look.
+        for error in access.missing_consents(inspection, session.options.allow):
+            raise error
+        check_mounted(access, inspection, session.options.allow)
+    nodes_conf_copies.check_restores(
+        inspection.spec, found, session.environment.servers, session.transport, session.options.allow
+    )
+    access.carry_out(inspection, found, session.require_lock, lock_wait=lock_wait)

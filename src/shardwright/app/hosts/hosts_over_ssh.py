@@ -1,0 +1,207 @@
+"""The hosts platform over shardwright's own ssh connections, for front ends that are not connected to all hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from typing import TYPE_CHECKING, Any
+
+from shardwright.app.environment import Environment
+from shardwright.errors import PlanError
+from shardwright.model.option_words import for_environment
+from shardwright.model.placement import PlaceForecast
+from shardwright.model.seat import Seat
+from shardwright.model.start_state import StartState
+from shardwright.platforms.hosts.control.lock import FirstHostLock
+from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut
+from shardwright.spec.model import ClusterSpec, HostSpec, Platform, Transport
+
+if TYPE_CHECKING:
+    import socket
+
+    from shardwright.adapters.ssh import SshTunnels
+    from shardwright.model.endpoint import Endpoint
+    from shardwright.model.report import Finding
+    from shardwright.platforms.hosts.control.host_access import HostAccess
+    from shardwright.platforms.hosts.storage.verdict import StorageState
+
+Say = Callable[[str], object]
+
+
+@dataclass(frozen=True, slots=True)
+class SeenHosts:
+    """What a run already knows about the hosts from other connections.
+
+    Attributes:
+        told: what it knows about each host.
+        starts: how servers were started.
+        left_out: how the report explains that a host was left out.
+    """
+
+    told: tuple[HostSummary, ...]
+    starts: Mapping[Seat, StartState]
+    left_out: LeftOut
+
+
+UNSEEN = LeftOut("this run", "to see why: ssh HOST sudo true. The servers themselves were verified")
+
+
+@contextmanager
+def servers_platform(
+    environment: Environment, *, lock: bool, restart: bool, checks_hosts: bool, say: Say
+) -> Iterator[HostsPlatform]:
+    """Open the platform for a run that only works on servers. Uses ssh only if something needs it.
+
+    Args:
+        environment: the environment of the hosts.
+        lock: whether the run takes the cluster's lock.
+        restart: whether the run may restart servers.
+        checks_hosts: whether the run also checks the hosts, if it can log in there.
+        say: called with warnings.
+    """
+    spec, told = environment.spec, cache(partial(_judge, environment)) if checks_hosts else tuple
+    if spec.transport is Transport.SSH or restart or (lock and spec.hosts[0].connect != "@local"):
+        with hosts_platform(environment, lock=lock, restart=restart, say=say) as platform:
+            yield replace(platform, told=told, limited=UNSEEN)
+    else:
+        made_lock = FirstHostLock(spec, None) if lock else None
+        yield HostsPlatform(lock=made_lock, forecasts=partial(_forecast, environment), told=told, limited=UNSEEN)
+
+
+@contextmanager
+def hosts_platform(
+    environment: Environment,
+    *,
+    lock: bool = False,
+    restart: bool = True,
+    say: Say = str,
+    seen: SeenHosts | None = None,
+) -> Iterator[HostsPlatform]:
+    """Open the platform over ssh. Connects on first use.
+
+    Args:
+        environment: the environment of the hosts.
+        lock: whether the run takes the cluster's lock.
+        restart: whether the run may ask how servers were started, and restart them.
+        say: called with warnings.
+        seen: what the run already knows about the hosts, if it also updates their files; None: it only works on
+            servers.
+    """
+    with connections(environment.spec) as tunnels:
+        made = _platform(
+            tunnels, environment, lock=lock, restart=restart, say=say, starts=seen.starts if seen else None
+        )
+        yield made if seen is None else replace(made, told=lambda: seen.told, limited=seen.left_out, brings_files=True)
+
+
+def forwarded(transport: Any, host: str, endpoint: Endpoint, timeout: float) -> socket.socket:
+    """Open a stream to `endpoint` through `transport`, an ssh connection of paramiko; see `adapters.ssh.forwarded`."""
+    from shardwright.adapters import ssh
+
+    return ssh.forwarded(transport, host, endpoint, timeout)
+
+
+@contextmanager
+def connections(spec: ClusterSpec) -> Iterator[SshTunnels | None]:
+    """Provide ssh connections, made on first use and closed at the end; None if all hosts are this machine."""
+    if all(host.connect == "@local" for host in spec.hosts):
+        yield None
+        return
+    from shardwright.adapters.ssh import SshTunnels  # paramiko is slow to import
+
+    tunnels = SshTunnels(spec)
+    try:
+        yield tunnels
+    finally:
+        tunnels.close()
+
+
+def _forecast(environment: Environment) -> tuple[PlaceForecast, ...]:
+    """Return what a deploy would change on the hosts."""
+    from shardwright.platforms.hosts.control.forecast import forecast
+
+    with host_access(environment) as access:
+        return forecast(access)
+
+
+def _judge(environment: Environment) -> tuple[HostSummary, ...]:
+    """Return what is wrong on the hosts."""
+    from shardwright.platforms.hosts.control.check_hosts import check_hosts
+
+    with host_access(environment) as access:
+        return check_hosts(access)
+
+
+def require_hosts(environment: Environment) -> None:
+    """Refuse a command for the storage of hosts if the servers are pods.
+
+    Raises:
+        PlanError: ``not-on-hosts``.
+    """
+    if environment.spec.platform is not Platform.HOSTS:
+        hint = "its volumes are those of the StorageClass or export in kubernetes.storage"
+        raise PlanError("not-on-hosts", f"{environment.spec.name} runs in pods, not on hosts", hint=hint)
+
+
+def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple[Finding, ...]], ...]:
+    """Measure the directories for data and backups on all hosts. Return each with its problems.
+
+    Raises:
+        PlanError: ``not-on-hosts``.
+        ObservationError: a host or its storage does not answer.
+    """
+    require_hosts(environment)
+    from shardwright.platforms.hosts.control.check_storage import fsync_of, measure_host
+    from shardwright.platforms.hosts.control.parallel import run_parallel
+    from shardwright.platforms.hosts.storage.verdict import judge, outage
+
+    with host_access(environment) as access:
+        found = run_parallel(lambda host: measure_host(access, host), environment.spec.hosts)
+    fsync, worded = fsync_of(environment.spec), for_environment(environment.place)
+    judged = ((state, (*judge(state, fsync), *outage(state))) for states in found for state in states)
+    return tuple((state, tuple(replace(f, hint=worded(f.hint)) for f in findings)) for state, findings in judged)
+
+
+@contextmanager
+def host_access(environment: Environment) -> Iterator[HostAccess]:
+    """Provide access to the hosts, over connections that are closed at the end."""
+    from shardwright.platforms.hosts.control.host_access import HostAccess
+    from shardwright.platforms.hosts.control.host_shell import HostShell
+
+    with connections(environment.spec) as tunnels:
+        yield HostAccess(environment.spec, environment.blueprints, HostShell(tunnels))
+
+
+def _platform(
+    tunnels: SshTunnels | None,
+    environment: Environment,
+    *,
+    lock: bool,
+    restart: bool,
+    say: Say,
+    starts: Mapping[Seat, StartState] | None,
+) -> HostsPlatform:
+    from shardwright.platforms.hosts.blueprint.paths import HostPaths
+    from shardwright.platforms.hosts.control.bus_prober import ShellProber
+    from shardwright.platforms.hosts.control.forecast import forecast
+    from shardwright.platforms.hosts.control.host_access import HostAccess
+    from shardwright.platforms.hosts.control.host_shell import HostShell
+    from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
+
+    spec, shell = environment.spec, HostShell(tunnels)
+
+    def warn(host: HostSpec, text: str) -> None:
+        say(f"{subject(host)}: {text}")
+
+    looks = observe_hosts(spec, environment.blueprints, shell)
+    return HostsPlatform(
+        connect=tunnels.connect if tunnels and spec.transport is Transport.SSH else None,
+        lock=FirstHostLock(spec, tunnels) if lock else None,
+        prober=ShellProber(spec.hosts, environment.addresses, shell, warn, HostPaths.trust_of(spec)),
+        supervisor=HostsSupervisor(shell, looks, starts) if restart else None,
+        forecasts=partial(forecast, HostAccess(spec, environment.blueprints, shell)),
+    )

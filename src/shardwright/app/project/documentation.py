@@ -1,0 +1,11 @@
+"""The pages of `docs/`. The wheel contains them, so that messages can refer to them on every machine."""
+
+from __future__ import annotations
+
+from shardwright.app.project.files import source_directory
+
+
+def page(name: str) -> str | None:
+    """Return the text of a page by its name without suffix, such as ``growing``; None if there is no such page."""
+    found = (file for file in (source_directory() / "docs").iterdir() if file.is_file() and file.stem == name)
+    return next((file.read_text("utf-8") for file in found), None)

@@ -1,0 +1,92 @@
+"""The use case `init`: writes a new environment and the project around it, and says what to type next."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from shardwright.adapters import ansible_inventory, pyinfra_inventory
+from shardwright.app.project.files import write_project
+from shardwright.app.project.find_environment import PLACE
+from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
+from shardwright.spec.security import ask_for
+
+
+@dataclass(frozen=True, slots=True)
+class NewEnvironment:
+    """The options of a new environment.
+
+    Attributes:
+        name: name of the environment and of the cluster.
+        engine: redis, valkey or bundled.
+        hosts: each ``ADDRESS``, ``NAME=ADDRESS`` or ``NAME=ADDRESS@ZONE``.
+        ansible: an Ansible inventory with further hosts; empty for none.
+        pyinfra: a pyinfra inventory with further hosts; empty for none.
+        group: which group of these inventories to use.
+        shards: number of primaries.
+        replicas: number of replicas per shard.
+    """
+
+    name: str = "local"
+    engine: str = "bundled"
+    hosts: Sequence[str] = ()
+    ansible: str = ""
+    pyinfra: str = ""
+    group: str = "all"
+    shards: int = 3
+    replicas: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class InitResult:
+    """The files that were written, and the commands to type next."""
+
+    files: tuple[Path, ...]
+    commands: tuple[str, ...]
+
+
+def init(
+    wanted: NewEnvironment, directory: Path | None, *, force: bool, env: Mapping[str, str] = os.environ
+) -> InitResult:
+    """Write the environment, and the project around it if there is none yet.
+
+    Args:
+        wanted: what to write.
+        directory: where to write the environment, without a project; None: ``inventories`` in the working directory.
+        force: overwrite an existing environment.
+        env: environment variables, which may already have the password.
+
+    Raises:
+        SpecError: the environment exists, or would not load.
+        ApplyError: an inventory could not be read.
+    """
+    found = (
+        *(ansible_inventory.read_inventory(wanted.ansible, wanted.group) if wanted.ansible else ()),
+        *(pyinfra_inventory.read_inventory(wanted.pyinfra, wanted.group) if wanted.pyinfra else ()),
+    )
+    home = (directory or PLACE) / wanted.name
+    hosts: list[str | FoundHost] = [*wanted.hosts, *(_with_key_from(home, host) for host in found)]
+    written = write_environment(
+        directory or PLACE,
+        wanted.name,
+        engine=wanted.engine,
+        hosts=hosts,
+        shards=wanted.shards,
+        replicas=wanted.replicas,
+        memory=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
+        force=force,
+    )
+    around = write_project(Path.cwd(), wanted.name) if directory is None else ()
+    place = str(written[0].parent) if directory is not None else wanted.name
+    password = (ask_for(VARIABLE),) if hosts and VARIABLE not in env else ()
+    return InitResult((*written, *around), (*password, f"shardwright plan {place}", f"shardwright deploy {place}"))
+
+
+def _with_key_from(home: Path, host: FoundHost) -> FoundHost:
+    """In an inventory, the path of a key starts at the working directory. In `cluster.yml`, it starts at `home`."""
+    key = host.ssh.get("key", "")
+    if not key or key.startswith(("/", "~", "{{")):
+        return host
+    return replace(host, ssh={**host.ssh, "key": os.path.relpath(key, home)})

@@ -1,0 +1,143 @@
+"""The use case `restore --allow loses-shard`: a deploy that brings lost shards back with the keys of a backup.
+
+The other shards keep their data. `modes.cluster.control.refill` keeps clients from seeing a part of the keys.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial, reduce
+from operator import or_, sub
+from pathlib import Path
+
+from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.environment import Environment
+from shardwright.app.restore import keys as restore
+from shardwright.app.session import Options, Session
+from shardwright.backups.control.ask_servers import ask
+from shardwright.backups.control.backup_directory import find_set
+from shardwright.backups.control.restore_keys import HiddenKeyWriter, failed
+from shardwright.backups.control.restore_proof import differing_samples, missing_data, require_none
+from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.control.snapshot_keys import read_keys
+from shardwright.backups.control.snapshot_server import loaded_snapshot
+from shardwright.errors import PlanError
+from shardwright.model.consent import missing_consent
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import worded
+from shardwright.model.report import Finding, Severity
+from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import SlotSet, slot_of
+from shardwright.modes.cluster.control.refill import Refill, plan_refill, refill
+from shardwright.modes.cluster.mode import ClusterMode
+from shardwright.modes.run_context import RunContext
+from shardwright.server.commands import FLUSH_ALL
+
+CONSENT = "loses-shard"
+
+
+def prepare(environment: Environment, place: Path, options: Options) -> Options:
+    """Choose the backup (see `find_set`), check its files, and add it to the options of a deploy. Contacts no host.
+
+    Raises:
+        ShardwrightError: the servers have Sentinels, there is no complete backup, or see `open_set`.
+    """
+    if environment.spec.sentinel is not None:
+        raise PlanError("option-refused", "with Sentinels, there is only one shard", hint=f"leave out {CONSENT}")
+    return replace(options, lost_from=restore.open_backup(find_set(place, environment.spec.name), options))
+
+
+def announcement(source: SetReader) -> str:
+    """Return what a dry run can say without the servers."""
+    return f"would restore the lost shards from {source.folder}, made {source.backup.made}"
+
+
+def preview(session: Session, source: SetReader) -> tuple[str, ...]:
+    """Return the steps of `restore_lost`, in words. Changes nothing. For errors, see there."""
+    with session.context() as context:
+        session.find_servers(context.progress)
+        made = _plan(session, context, source)
+    needs = (f"needs --allow {hazard.code}: {hazard.message}" for hazard in made.hazards)
+    return (*worded((*made.before, made.restore, *made.after)), *needs) or (_why_no_keys(made),)
+
+
+def restore_lost(session: Session, context: RunContext, source: SetReader) -> tuple[Finding, ...]:
+    """Restore the slots that have lost all copies. A deploy must follow.
+
+    Raises:
+        ShardwrightError: see `plan_refill` and `refill`; or a key could not be written.
+    """
+    spec, transport, made = session.environment.spec, context.transport, _plan(session, context, source)
+    if not made.shards:
+        refill(made, context, tuple, tuple)
+        folder = shlex.quote(str(source.folder))
+        hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from {folder} --shard NAME"
+        return (Finding("not-restored", Severity.WARNING, spec.name, _why_no_keys(made), hint),)
+    if refusal := missing_consent(made.hazards, context.allowed, "the restore"):
+        raise refusal
+    before = restore.primaries(made.shards, transport)
+
+    def check() -> None:
+        if restore.primaries(made.shards, transport) != before:
+            raise failed(f"{' or '.join(before)} has restarted, or evicted keys during the restore")
+
+    refill(made, context, lambda: _write(session, context, source, made.shards, check), check)
+    text = f"the slots {{}} are restored from {source.backup.name}; writes after {source.backup.made} are missing"
+    done = (Finding("restored", Severity.INFO, shard.name, text.format(shard.slots)) for shard in made.shards)
+    return *done, *restore.omissions(source, spec)
+
+
+def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
+    assert isinstance(session.mode, ClusterMode)
+    made = plan_refill(session.mode.topology, context, partial(_shards_with_keys, source, session.options.server))
+    if made.shards:
+        _require_slots(source, reduce(or_, (shard.slots for shard in made.shards)))
+        restore.require_memory(session, source.backup.shards, made.shards, context.transport)
+    return made
+
+
+def _why_no_keys(made: Refill) -> str:
+    if not made.unowned:
+        return "no shard is lost, so there are no keys to write"
+    return (
+        f"{len(made.unowned):,} slots are assigned without a restore: a server has their keys, or the backup has none"
+    )
+
+
+def _require_slots(source: SetReader, slots: SlotSet) -> None:
+    if lacking := reduce(sub, (one.slots for one in source.backup.shards), slots):
+        hint = f"use another backup: shardwright backup list {source.folder.parent}"
+        raise PlanError("backup-damaged", f"{source.folder} lacks the lost slots {lacking}", hint=hint)
+
+
+def _shards_with_keys(source: SetReader, server: Path | None, slots: SlotSet) -> list[str]:
+    """The shards of the backup with keys in these slots. Its manifest can't tell: it counts no keys that expire."""
+    _require_slots(source, slots)
+    found = []
+    with local_engine(server) as program:
+        for snapshot in source.backup.shards:
+            if wanted := snapshot.slots & slots:
+                with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
+                    if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
+                        found.append(snapshot.shard)
+    return found
+
+
+def _write(
+    session: Session, context: RunContext, source: SetReader, shards: Sequence[ShardState], check: Callable[[], None]
+) -> None:
+    """Replace the keys of the new primaries, and prove the result."""
+    transport, backup = context.transport, source.backup
+    for shard in shards:
+        ask(transport, shard.primary, FLUSH_ALL)
+    writers = [HiddenKeyWriter(shard, transport, check=check) for shard in shards]
+    with local_engine(session.options.server) as program:
+        for snapshot in (one for one in backup.shards if any(one.slots & shard.slots for shard in shards)):
+            with restore.loaded(source, snapshot, program, writers, context) as reader:
+                restore.write_keys(snapshot, reader, writers, context)
+                require_none(fault for writer in writers for fault in differing_samples(writer, reader))
+    require_none(missing_data(writers, {}, backup.expiring, exact=True, marked=False))
+    check()
+    restore.save(restore.snapshots_needed(session, shards), backup, context)

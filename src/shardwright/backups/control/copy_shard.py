@@ -1,0 +1,122 @@
+"""`ShardCopier`: copies the snapshot of one shard into a set, and lets the engine check, load and count it."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from shardwright.adapters import run_metadata
+from shardwright.adapters.snapshot_stream import SnapshotRefused, receive_snapshot
+from shardwright.backups.control.ask_servers import read_info
+from shardwright.backups.control.backup_directory import checksum, create_file, writing
+from shardwright.backups.control.set_writer import SetWriter
+from shardwright.backups.control.snapshot_keys import count_per_slot
+from shardwright.backups.control.snapshot_server import available_memory, check_snapshot, loaded_snapshot
+from shardwright.errors import ApplyError
+from shardwright.model.backup import CopyShard, ShardSnapshot
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.progress import Moment, ProgressEvent, spaced
+from shardwright.model.seat import Seat
+from shardwright.model.shard_state import ShardState
+from shardwright.model.wording import count, size
+from shardwright.modes.replication.control.bandwidth import BandwidthLimit
+from shardwright.modes.run_context import RunContext
+from shardwright.server.commands import send_snapshot
+from shardwright.server.replies import number, product_of
+
+NOT_SENT = "snapshot-not-sent"
+TURN_SECONDS, PAUSE = 900.0, 0.2
+_FORKS = ("rdb_bgsave_in_progress", "aof_rewrite_in_progress")
+
+
+@dataclass(frozen=True, slots=True)
+class ShardCopier:
+    """Copies shards.
+
+    Attributes:
+        context: connections and options of the run.
+        connect: opens a stream to a server, and logs in.
+        writer: the set.
+        program: the server's binary on this machine.
+        warn: called with warnings.
+    """
+
+    context: RunContext
+    connect: Callable[[Seat], socket.socket]
+    writer: SetWriter
+    program: Path
+    warn: Callable[[str], object]
+
+    def copy(self, step: CopyShard, shard: ShardState, seats: Sequence[Seat]) -> ShardSnapshot:
+        """Copy and check one shard. `seats` are all servers with data.
+
+        Raises:
+            ShardwrightError: ``snapshot-not-sent``, ``command-unanswered``, ``snapshot-refused``, or
+                ``backup-not-written``.
+        """
+        phase, name = f"copy {step.shard} from {step.node}", f"{step.shard}.rdb"
+        self.context.progress(ProgressEvent(Moment.STARTED, phase))
+        made = run_metadata.started(run_metadata.now())
+        self._await_turn(step, shard.primary, [seat for seat in seats if seat.host == step.node.host], phase)
+        with self.writer.adding(name) as plain:
+            self._receive(step, plain, phase)
+            counts, per_slot = check_snapshot(self.program, plain), self._count(step, shard, plain)
+        file = self.writer.path(name)
+        length = file.stat().st_size
+        self.context.progress(ProgressEvent(Moment.FINISHED, phase, f"{count(counts.keys, 'key')}, {size(length)}"))
+        described = (step.shard, shard.slots, str(step.node), file.name, length, checksum(file), counts)
+        return ShardSnapshot(*described, made, shard.epoch, step.memory, step.databases, per_slot)
+
+    def _await_turn(self, step: CopyShard, primary: Seat, neighbours: Sequence[Seat], phase: str) -> None:
+        """Wait until the server has all earlier writes, and no server on its host has a fork."""
+        transport, clock = self.context.transport, self.context.clock
+        offset, limit = number(read_info(transport, primary), "master_repl_offset"), clock.now() + TURN_SECONDS
+        while True:
+            infos = {seat: read_info(transport, seat) for seat in neighbours}
+            if infos[step.node].get("master_link_status") == "down":
+                raise _not_sent(step, "it has lost its primary")
+            waits = [f"{seat} is saving" for seat, info in infos.items() if any(number(info, f) for f in _FORKS)]
+            if (lag := offset - number(infos[step.node], "master_repl_offset")) > 0:
+                waits.append(f"it is {size(lag)} behind {primary}")
+            if not waits:
+                return
+            if clock.now() > limit:
+                raise _not_sent(step, f"after {TURN_SECONDS:.0f} s, {waits[0]}")
+            self.context.progress(ProgressEvent(Moment.WAITING, phase, waits[0]))
+            clock.sleep(PAUSE)
+
+    def _receive(self, step: CopyShard, file: Path, phase: str) -> None:
+        limit = BandwidthLimit(self.context.clock, self.context.bytes_per_second)
+        progress = spaced(self.context.progress, self.context.clock.now)
+        commands = send_snapshot(*product_of(read_info(self.context.transport, step.node)), from_disk=limit.limited)
+        with writing(file), create_file(file) as sink:
+
+            def take(data: bytes) -> None:
+                limit.begin()
+                with writing(file):
+                    sink.write(data)
+                progress(ProgressEvent(Moment.WAITING, phase, size(sink.tell())))
+                limit.spend(len(data))
+
+            try:
+                with closing(self.connect(step.node)) as stream:
+                    receive_snapshot(stream, commands, take)
+            except (OSError, SnapshotRefused) as error:
+                raise _not_sent(step, str(error)) from error
+
+    def _count(self, step: CopyShard, shard: ShardState, file: Path) -> tuple[int, ...]:
+        """Count the keys of each slot. Skipped if memory is short, so that small machines can still back up."""
+        if step.memory > (available := available_memory()) / 2:
+            text = f"it needs {size(step.memory)}, more than half of the {size(available)} that this machine has free"
+            self.warn(f"{step.shard} was checked, but not loaded: {text}")
+            return ()
+        with loaded_snapshot(self.program, file) as reader:
+            return count_per_slot(reader, shard.slots)
+
+
+def _not_sent(step: CopyShard, why: str) -> ApplyError:
+    hint = f"see its log, fix the cause, and back up again. To see whether it runs: shardwright status {ENVIRONMENT}"
+    return ApplyError(NOT_SENT, f"{step.node} did not send its snapshot of {step.shard}: {why}", hint=hint)

@@ -1,0 +1,206 @@
+"""Copies the keys of a snapshot to the primaries that own their slots now.
+
+The primaries work on one batch while the next one is read. A broken connection is never opened again: a server that
+has restarted may have lost keys that it had confirmed.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from shardwright.adapters.command_stream import CommandStream
+from shardwright.adapters.logged_in_socket import packed
+from shardwright.backups.control.ask_servers import ask
+from shardwright.backups.control.snapshot_keys import NEVER, Row, read_keys
+from shardwright.errors import ApplyError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import SlotSet, slot_of
+from shardwright.model.wire import Command, Reply, ReplyError
+from shardwright.ports import Transport
+from shardwright.server.commands import as_owner_of, packed_restores, restore_key
+from shardwright.server.error_replies import RefusalReason, reason_of
+from shardwright.server.replies import printable
+
+AHEAD = 16 << 20
+"""Bytes by which replicas may fall behind. A primary drops a replica that is too far behind."""
+REPLICA_SECONDS = 60
+SAMPLES, LARGEST_SAMPLE = 25, 64 << 10
+"""For each primary and snapshot: how many values of each encoding are compared later, and their maximum size."""
+
+
+@dataclass
+class KeyWriter(ABC):
+    """Writes keys to one primary.
+
+    Attributes:
+        shard: the primary's shard.
+        transport: leads to the primary.
+        lasting: how many keys without a time to live were sent.
+        samples: database and name of some keys of the last snapshot, which the primary has accepted.
+    """
+
+    shard: ShardState
+    transport: Transport
+    lasting: int = 0
+    samples: list[tuple[int, bytes]] = field(default_factory=list)
+    _sampled: Counter[int] = field(default_factory=Counter)
+
+    @abstractmethod
+    def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
+        """Send commands about keys of the shard, and return the replies. For errors, see `ask_servers.ask`."""
+
+    @abstractmethod
+    def write(self, database: int, rows: Sequence[Row]) -> int:
+        """Send keys, and return the number of bytes. For errors, see `restore_keys`."""
+
+    def finish(self) -> None:
+        """Wait until the shard has all keys of a snapshot. For errors, see `restore_keys`."""
+        self._sampled.clear()
+
+    def _sample(self, database: int, key: bytes, value: bytes) -> None:
+        if self._sampled[value[0]] < SAMPLES and len(value) < LARGEST_SAMPLE:
+            self._sampled[value[0]] += 1
+            self.samples.append((database, key))
+
+
+@dataclass(kw_only=True)
+class HiddenKeyWriter(KeyWriter):
+    """Writes keys of slots that have no owner yet, so that no client can see them. Calls `check` before each batch."""
+
+    check: Callable[[], object]
+
+    def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
+        """See `KeyWriter.ask`."""
+        seat = self.shard.primary
+        *_, done = ask(self.transport, seat, *as_owner_of(self.shard.slots, commands), database=database)
+        assert isinstance(done, list)
+        for reply in done:
+            if isinstance(reply, ReplyError):
+                raise failed(f"{seat} rejects keys of the lost slots: {printable(reply.message)}")
+        assert isinstance(done[1], list)
+        return done[1]
+
+    def write(self, database: int, rows: Sequence[Row]) -> int:
+        """See `KeyWriter.write`."""
+        self.check()
+        self.ask([restore_key(*row) for row in rows], database)
+        for key, _, value in rows:
+            self._sample(database, key, value)
+        return sum(len(key) + len(value) for key, _, value in rows)
+
+
+@dataclass(kw_only=True)
+class StreamKeyWriter(KeyWriter):
+    """Writes keys to the owner of their slots through `stream`. Keys that exist stay, unless `replace` is set."""
+
+    stream: CommandStream
+    replace: bool
+    _sent: Sequence[Row] = ()
+    _database: int = 0
+    _ahead: int = 0
+
+    def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
+        """See `KeyWriter.ask`."""
+        return ask(self.transport, self.shard.primary, *commands, database=database)
+
+    def write(self, database: int, rows: Sequence[Row]) -> int:
+        """See `KeyWriter.write`."""
+        self._confirm()
+        if self._ahead > AHEAD:
+            self._await_replicas()
+        if database != self._database:
+            if (said := self._ask(("SELECT", database))) != "+OK":
+                raise failed(f"{self.shard.primary} has no database {database}, and the backup has keys there: {said}")
+            self._database = database
+        commands = packed_restores(rows, replace=self.replace)
+        with self._connected():
+            self.stream.send(commands)
+        size = sum(map(len, commands))
+        self._sent, self._ahead = rows, self._ahead + size
+        return size
+
+    def finish(self) -> None:
+        """Wait until the primary and its replicas have all keys. For errors, see `restore_keys`."""
+        self._confirm()
+        if self._ahead:
+            self._await_replicas()
+        self.stream.close()  # a server may drop idle clients while the next snapshot loads
+        super().finish()
+        self._database = 0
+
+    def _confirm(self) -> None:
+        with self._connected():
+            replies = self.stream.replies()
+        for (key, _, value), reply in zip(self._sent, replies, strict=False):
+            if reply == b"+OK":
+                self._sample(self._database, key, value)
+            elif reason_of(said := printable(reply[1:].decode("utf-8", "replace"))) is not RefusalReason.KEY_EXISTS:
+                raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
+        self._sent = ()
+
+    def _await_replicas(self) -> None:
+        wanted, self._ahead = len(self.shard.replicas), 0
+        said = self._ask(("WAIT", wanted, REPLICA_SECONDS * 1000))[1:]
+        if not said.isdecimal() or int(said) < wanted:
+            text = f"waited {REPLICA_SECONDS} s for {wanted} replicas to confirm the keys, and got: {said}"
+            raise failed(f"{self.shard.primary} {text}")
+
+    def _ask(self, command: Command) -> str:
+        with self._connected():
+            self.stream.send([packed(command)])
+            return printable(self.stream.replies()[0].decode("utf-8", "replace"))
+
+    @contextmanager
+    def _connected(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            raise failed(f"{self.shard.primary} does not answer: {error}") from error
+
+
+def restore_keys(
+    reader: Transport, slots: SlotSet, writers: Sequence[KeyWriter], sent: Callable[[int, int], object]
+) -> int:
+    """Write the keys of one snapshot, with their times to live.
+
+    Args:
+        reader: see `loaded_snapshot`.
+        slots: the slots that the snapshot's shard owned. Keys in other slots are left out: no client could read them,
+            and another snapshot may have their real values.
+        writers: one for each primary.
+        sent: called after each batch, with the keys so far and the bytes of that batch.
+
+    Returns:
+        How many keys without a time to live the snapshot has, in all slots.
+
+    Raises:
+        ApplyError: ``restore-failed``: a server does not answer, or refuses a key.
+    """
+    owner = {slot: n for n, writer in enumerate(writers) for slot in writer.shard.slots & slots}
+    keys = lasting = 0
+    for writer in writers:
+        writer.samples.clear()
+    for database, rows in read_keys(reader):
+        batches: list[list[Row]] = [[] for _ in range(len(writers) + 1)]
+        for row in rows:
+            batches[owner.get(slot_of(row[0]), -1)].append(row)
+        keys += len(rows)
+        counts = [[expires for _, expires, _ in batch].count(NEVER) for batch in batches]
+        lasting += sum(counts)
+        for writer, number in zip(writers, counts, strict=False):
+            writer.lasting += number
+        sent(keys, sum(writer.write(database, batch) for writer, batch in zip(writers, batches, strict=False) if batch))
+    for writer in writers:
+        writer.finish()
+    return lasting
+
+
+def failed(text: str) -> ApplyError:
+    """Return the error for a restore that fails partway."""
+    hint = f"fix that, and run the same command again to continue. To see the servers: shardwright status {ENVIRONMENT}"
+    return ApplyError("restore-failed", text, hint=hint)

@@ -1,0 +1,131 @@
+"""`open_set`: checks the signature and the checksums of a backup set, and gives access to its snapshots."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from shardwright.backups.control import programs
+from shardwright.backups.control.backup_directory import damage, read_set
+from shardwright.backups.manifest import ENCRYPTED, MANIFEST, SIGNATURE, from_json
+from shardwright.errors import ApplyError, PlanError
+from shardwright.model.backup import BackupSet, ShardSnapshot
+
+CONSENT = "skips-damaged-shards"
+
+
+@dataclass(frozen=True, slots=True)
+class SetReader:
+    """A set that was checked.
+
+    Attributes:
+        folder: its folder.
+        backup: its manifest, without the shards that are damaged.
+        skipped: what is wrong with each damaged file.
+        identity: the private key that decrypts it.
+    """
+
+    folder: Path
+    backup: BackupSet
+    skipped: tuple[str, ...]
+    identity: Path | None
+
+    @contextmanager
+    def plain(self, file: str) -> Iterator[Path]:
+        """Provide a file of the set. An encrypted one is decrypted into a private, temporary directory.
+
+        Raises:
+            ShardwrightError: ``backup-encrypted``: there is no key; or see `programs.run`.
+        """
+        if not file.endswith(ENCRYPTED):
+            yield self.folder / file
+            return
+        with TemporaryDirectory(prefix="shardwright-") as directory:
+            target = Path(directory) / file.removesuffix(ENCRYPTED)
+            programs.decrypt(self.folder / file, target, self._key())
+            yield target
+
+    def parts(self, snapshot: ShardSnapshot) -> Iterator[bytes]:
+        """Yield a snapshot in parts. An encrypted one is decrypted on the way, and age checks that it is whole.
+
+        Raises:
+            ShardwrightError: ``backup-damaged``: it has changed since `open_set`; or see `plain`.
+        """
+        file, digest = self.folder / snapshot.file, hashlib.sha256()
+        if snapshot.file.endswith(ENCRYPTED):
+            yield from programs.decrypted(file, self._key())
+            return
+        try:
+            with file.open("rb") as stream:
+                while part := stream.read(programs.PART):
+                    digest.update(part)
+                    yield part
+        except OSError as error:
+            raise _damaged(self.folder, f"{snapshot.file}: {error.strerror}") from error
+        if digest.hexdigest() != snapshot.sha256:
+            raise _damaged(self.folder, f"{snapshot.file} has changed during the restore")
+
+    def _key(self) -> Path:
+        if self.identity is None:
+            hint = "name the file with your private key: --identity FILE, or for a deploy: --data identity=FILE"
+            raise PlanError("backup-encrypted", f"{self.folder} is encrypted", hint=hint)
+        return self.identity
+
+    def shard(self, name: str) -> ShardSnapshot:
+        """Return the snapshot of one shard.
+
+        Raises:
+            PlanError: ``shard-not-in-backup``.
+        """
+        shards = {shard.shard: shard for shard in self.backup.shards}
+        if name not in shards:
+            hint = f"one of: {', '.join(shards)}"
+            raise PlanError("shard-not-in-backup", f"{self.folder} has no shard {name!r}", hint=hint)
+        return shards[name]
+
+
+def open_set(folder: Path, identity: Path | None, signers: Path | None, allowed: Collection[str] = ()) -> SetReader:
+    """Check a set.
+
+    Args:
+        folder: the folder of the set.
+        identity: the private key, if the set is encrypted.
+        signers: see `programs.verify`; None: the set needs no signature.
+        allowed: names of allowed hazards.
+
+    Raises:
+        ShardwrightError: ``backup-incomplete``, ``backup-unsigned``, ``backup-damaged``; or see `SetReader.plain`.
+    """
+    backup = read_set(folder)
+    if signers is not None:
+        backup = _signed(folder, signers)
+    faults = damage(folder, backup)
+    whole = tuple(shard for shard in backup.shards if shard.file not in faults)
+    if faults and not (whole and CONSENT in allowed):
+        rest = "  or restore the other shards: --data allow=skips-damaged-shards" if whole else ""
+        raise _damaged(folder, "; ".join(faults.values()), rest)
+    reader = SetReader(folder, replace(backup, shards=whole), tuple(faults.values()), identity)
+    for file in backup.files.keys() - faults.keys():
+        with reader.plain(file):  # test the key on small files first
+            pass
+    return reader
+
+
+def _damaged(folder: Path, found: str, more: str = "") -> PlanError:
+    hint = f"use another backup: shardwright backup list {folder.parent}{more}"
+    return PlanError("backup-damaged", f"{folder} is damaged: {found}", hint=hint)
+
+
+def _signed(folder: Path, signers: Path) -> BackupSet:
+    text = (folder / MANIFEST).read_bytes()
+    try:
+        programs.verify(text, folder / SIGNATURE, signers)
+    except ApplyError as error:
+        hint = f"find out who changed it, and use another backup: shardwright backup list {folder.parent}"
+        found = f"{folder} has no valid signature from a key in {signers}: {error.message}"
+        raise PlanError("backup-unsigned", found, hint=hint) from error
+    return from_json(text.decode())

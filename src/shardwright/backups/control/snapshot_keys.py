@@ -1,0 +1,86 @@
+"""Reads all keys of a throw-away server.
+
+A script in that server joins many keys into one string, because parsing a reply for each key would take most
+of the time of a restore.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator
+from typing import cast
+
+from shardwright.backups.control.ask_servers import ask, read_loads
+from shardwright.backups.control.snapshot_server import SEAT
+from shardwright.model.slots import SLOT_COUNT, SlotSet, slot_of
+from shardwright.ports import Command, Transport
+
+Row = tuple[bytes, bytes, bytes]
+"""A key; when it expires, as digits of Unix milliseconds, or `NEVER`; its value as DUMP returns it."""
+NEVER = b"0"
+LISTED = 2_000
+"""Approximate number of keys in one batch."""
+MOST = 4 << 20
+"""Bytes of values after which a batch ends."""
+_SCRIPT = """
+local cursor, keys, rows, left, size, n = ARGV[1], KEYS, {}, {}, 0, 0
+local most, call, parts = tonumber(ARGV[4]), redis.call, {}
+local function flush() -- Lua is slow to build long strings
+    if n > 0 then parts[#parts + 1], n = table.concat(rows, ARGV[2], 1, n), 0 end
+end
+if #keys == 0 then cursor, keys = unpack(call('SCAN', cursor, 'COUNT', ARGV[3])) end
+for _, key in ipairs(keys) do
+    if size > most then
+        left[#left + 1] = key
+    else
+        local expires, value = call('PEXPIRETIME', key), most == 0 and '' or call('DUMP', key)
+        if value and expires ~= -2 then
+            expires = expires < 0 and '0' or string.format('%.0f', math.min(expires, 2 ^ 63 - 1024))
+            rows[n + 1], rows[n + 2], rows[n + 3] = key, expires, value
+            n, size = n + 3, size + #value
+            if #value > 2000 then
+                n = n - 1
+                flush()
+                parts[#parts + 1] = value
+            elseif n >= 120 then
+                flush()
+            end
+        end
+    end
+end
+flush()
+return {cursor, left, parts}
+"""
+
+
+def read_keys(reader: Transport, *, values: bool = True) -> Iterator[tuple[int, list[Row]]]:
+    """Yield all keys that have not expired, in batches, each with the number of its database.
+
+    Args:
+        reader: see `loaded_snapshot`.
+        values: if false, the values are empty.
+
+    Raises:
+        ObservationError: ``command-unanswered``.
+    """
+    separator = secrets.token_bytes(16)
+    for database in read_loads(reader, [SEAT])[SEAT].databases:
+        cursor, left = b"0", list[bytes]()
+        while True:
+            command: Command = ("EVAL_RO", _SCRIPT, len(left), *left, cursor, separator, LISTED, MOST if values else 0)
+            (reply,) = ask(reader, SEAT, command, database=database)
+            cursor, left, parts = cast("tuple[bytes, list[bytes], list[bytes]]", reply)
+            if parts:
+                words = iter([word for part in parts for word in part.split(separator)])
+                yield database, list(zip(words, words, words, strict=True))
+            if cursor == b"0" and not left:
+                break
+
+
+def count_per_slot(reader: Transport, slots: SlotSet) -> tuple[int, ...]:
+    """Count the keys without a time to live in each of `slots`, in the order of the slots."""
+    counts = [0] * SLOT_COUNT
+    for _, rows in read_keys(reader, values=False):
+        for key, expires, _ in rows:
+            counts[slot_of(key)] += expires == NEVER
+    return tuple(counts[slot] for slot in slots)

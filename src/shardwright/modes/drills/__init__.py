@@ -1,0 +1,1 @@
+"""What a drill measures, in both modes: the writes that clients lose or wait for."""

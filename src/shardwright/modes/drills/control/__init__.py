@@ -1,0 +1,1 @@
+"""The parts of `modes.drills` that have effects."""

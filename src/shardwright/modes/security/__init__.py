@@ -1,0 +1,1 @@
+"""Passwords, users and TLS of running servers, in both modes."""

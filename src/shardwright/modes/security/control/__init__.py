@@ -1,0 +1,1 @@
+"""The parts of `modes.security` that have effects."""

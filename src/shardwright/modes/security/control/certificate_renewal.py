@@ -1,0 +1,119 @@
+"""`CertificateRenewal`: makes running servers load the certificates that the same run wrote to their hosts.
+
+Open connections stay open and keep the old certificate. New connections prove that the server presents the new one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from shardwright.errors import ApplyError
+from shardwright.model.certificates import Certificates
+from shardwright.model.plan import Phase
+from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
+from shardwright.model.report import Finding
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence, refusal_of
+from shardwright.model.wording import count
+from shardwright.modes.security.served_certificates import LIMIT, LIMIT_PODS, findings, load_phases, outdated
+from shardwright.modes.security.tls_settings import required_settings, setting_findings
+from shardwright.ports import Clock, Transport
+from shardwright.server.certificates import current_time
+from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
+from shardwright.server.replies import parse_settings
+from shardwright.spec.tls_model import Tls
+
+TIMEOUT = 5.0
+"""Time limit in seconds for one command to one server, including the connection."""
+PACE = 1.0
+"""Seconds between two attempts."""
+
+
+@dataclass
+class CertificateRenewal:
+    """Checks and renews the certificates that the servers of one cluster present.
+
+    Args:
+        wanted: the certificates of `cluster.yml`.
+        served: asks servers for the certificate that they present to new connections. Leaves out servers that don't
+            answer.
+        transport: the transport of the run.
+        clock: tells the time and waits.
+        writes_files: whether the same run updates the servers' files. If not, no certificate is loaded.
+        tls: the section `tls` of `cluster.yml`.
+    """
+
+    wanted: Certificates
+    served: Callable[[Collection[Seat]], Mapping[Seat, str]]
+    transport: Transport
+    clock: Clock
+    writes_files: bool = True
+    tls: Tls = field(kw_only=True)
+    done: list[Phase] = field(default_factory=list)
+
+    def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
+        """The phases that a deploy carries out after it has written the files."""
+        return load_phases(self.outdated(seats), LIMIT_PODS if self.wanted.domain else LIMIT)
+
+    def outdated(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
+        """The servers that do not present the certificate from `cluster.yml` for their host."""
+        return outdated(self.wanted, self.served([*seats]))
+
+    def apply(self, seats: Iterable[Seat], progress: Progress = no_progress) -> None:
+        """Make every server load its certificate, one of them first.
+
+        Raises:
+            ApplyError: ``tls-not-renewed``: a server refused, or still presents another certificate.
+        """
+        for phase in self.forecast(seats) if self.writes_files else ():
+            progress(ProgressEvent(Moment.STARTED, phase.name, count(len(phase.steps), "step")))
+            self.done.append(phase)
+            left, said = self._load_until_served(phase, progress)
+            if left:
+                progress(ProgressEvent(Moment.FAILED, phase.name))
+                text = f"{', '.join(map(str, left))} did not load the new certificate {said}".rstrip()
+                raise ApplyError(
+                    "tls-not-renewed", text, hint="read the server's log; it still uses the old certificate"
+                )
+            progress(ProgressEvent(Moment.FINISHED, phase.name))
+
+    def findings(self, seats: Collection[Seat]) -> tuple[Finding, ...]:
+        """Findings about the certificates that the servers present to new connections, and about their TLS settings."""
+        addresses = {seat: self.transport.endpoint(seat).host for seat in seats}
+        return (*findings(self.wanted, self.served(seats), addresses, current_time()), *self._setting_findings(seats))
+
+    def _setting_findings(self, seats: Collection[Seat]) -> Iterable[Finding]:
+        """Skips Sentinels, which have no `CONFIG`, and servers that other checks report as silent."""
+        required = required_settings(self.tls)
+        asked = dict.fromkeys(seats, (("CONFIG", "GET", "cluster-enabled", *required),))
+        answers = self.transport.ask(asked, timeout=TIMEOUT)
+        heard = {seat: one[0] for seat, one in answers.items() if not isinstance(one, Silence) and not refusal_of(one)}
+        return setting_findings(required, {seat: parse_settings(reply) for seat, reply in heard.items()})
+
+    def _load_until_served(self, phase: Phase, progress: Progress) -> tuple[Sequence[Seat], str]:
+        """Tell servers to load their certificate until they present it, because pods see a changed Secret late.
+
+        Returns the servers that still present another one after the time limit, and the error message of the first that
+        refused.
+        """
+        left: Sequence[Seat] = [step.node for step in phase.steps]
+        end = self.clock.now() + phase.limit
+        while True:
+            said = self._load(left)
+            left = self.outdated(left)
+            if not left or said or self.clock.now() > end:
+                return left, said
+            progress(ProgressEvent(Moment.WAITING, phase.name, f"{left[0]} does not have the new file yet"))
+            self.clock.sleep(PACE)
+
+    def _load(self, seats: Collection[Seat]) -> str:
+        """Tell each server to reload its certificate files. Returns the error message of the first one that refused."""
+        files = self.transport.ask(dict.fromkeys(seats, (CERTIFICATE_FILES,)), timeout=TIMEOUT)
+        batches = {
+            seat: (load_certificate(answer[0]),)
+            for seat, answer in files.items()
+            if not isinstance(answer, Silence) and not refusal_of(answer)
+        }
+        answers = {**files, **self.transport.ask(batches, timeout=TIMEOUT)}
+        return next((f"({words})" for answer in answers.values() if (words := refusal_of(answer))), "")

@@ -1,0 +1,44 @@
+"""Reads which users can log in to each server, and how replicas log in to their primaries.
+
+Read-only; keeps no password.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.login import Login
+from shardwright.model.report import Finding
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
+from shardwright.modes.security.control.password_rotation import TIMEOUT, Rotation
+from shardwright.modes.security.password_findings import previous_findings, retired_findings
+from shardwright.ports import Transport
+from shardwright.server.accounts import ASKED, Accounts, hash_of, read_accounts
+
+
+def read_users(transport: Transport, seats: Iterable[Seat], *, timeout: float = TIMEOUT) -> dict[Seat, Accounts]:
+    """The accounts of all servers that report them."""
+    answers = transport.ask(dict.fromkeys(seats, ASKED), timeout=timeout)
+    read = {seat: read_accounts(answer) for seat, answer in answers.items() if not isinstance(answer, Silence)}
+    return {seat: accounts for seat, accounts in read.items() if accounts is not None}
+
+
+def with_other_password(accounts: Mapping[Seat, Accounts], login: Login | None) -> frozenset[Seat]:
+    """The servers that would log in to a new primary with a wrong password.
+
+    Their current link may still be up, because it was opened with an older password. It breaks at the next failover.
+    """
+    wanted = hash_of(login.password if login else None)
+    return frozenset(seat for seat, found in accounts.items() if found.login_hash != wanted)
+
+
+def old_password_findings(seats: Sequence[Seat], rotation: Rotation) -> Iterator[Finding]:
+    """Findings about the previous and retired passwords of all users, from attempts to log in with them."""
+    for user in (rotation.security.default, *rotation.security.others):
+        field = "security" if user.name == DEFAULT else f"users.{user.name}"
+        if user.retired is not None:
+            yield from retired_findings(seats, rotation.try_login(Login(user.retired, user.name), seats)[0], field)
+        if user.previous is not None and user.enabled:
+            yield from previous_findings(seats, rotation.try_login(Login(user.previous, user.name), seats)[0], field)

@@ -1,0 +1,197 @@
+"""`TlsChange`: changes ports and encryption of running servers to match their configuration files.
+
+The files are written first, so a server that restarts meanwhile has the new settings at once. Nothing is remembered
+between runs: the next run asks the servers for their settings and continues where a killed run stopped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+
+from shardwright.errors import ApplyError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Hazard, Phase, Until
+from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
+from shardwright.model.seat import Seat
+from shardwright.model.security_steps import ChangeTls
+from shardwright.model.wire import Silence, refusal_of
+from shardwright.model.wording import count
+from shardwright.modes.security.tls_phases import (
+    ANNOUNCED,
+    CLOSING,
+    LINKS,
+    SET_LIVE,
+    Change,
+    port_hazards,
+    refuse_unknown_settings,
+    tls_phases,
+)
+from shardwright.ports import Answer, Clock, Command, ReplyError, Transport
+from shardwright.server.commands import config_set, config_set_all
+from shardwright.server.load import clients_at
+from shardwright.server.replies import number, parse_fields, parse_settings, text_of
+
+TIMEOUT = 5.0
+"""Time limit in seconds for one command to one server, including the connection."""
+CLOSED = 0.25
+"""Seconds until a server has closed each of its links at least once. It checks them ten times a second."""
+PACE = 0.1
+"""Seconds between two checks while waiting."""
+
+
+@dataclass
+class TlsChange:
+    """Changes the ports and the encryption of running servers.
+
+    Args:
+        transport: the transport of the run.
+        clock: tells the time and waits.
+        wanted: gives the settings in the configuration file of each server.
+        reconnect: closes the run's connections. New ones are encrypted if possible.
+        served: asks servers for the certificate that they present; None if `cluster.yml` has no TLS.
+        writes_files: whether the same run updates the servers' files. If not, nothing is changed.
+    """
+
+    transport: Transport
+    clock: Clock
+    wanted: Callable[[], Mapping[Seat, Mapping[str, str]]]
+    reconnect: Callable[[], None]
+    served: Callable[[Collection[Seat]], Mapping[Seat, str]] | None = None
+    writes_files: bool = True
+    done: list[Phase] = field(default_factory=list)
+
+    def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
+        """The phases that a deploy carries out after it has written the files.
+
+        Raises:
+            PlanError: ``tls-unsupported``.
+        """
+        changes = self._changes(seats)
+        refuse_unknown_settings(changes)
+        return tls_phases(changes)
+
+    def hazards(self, seats: Iterable[Seat]) -> tuple[Hazard, ...]:
+        """The hazards of these phases."""
+        changes = self._changes(seats)
+        closing = {c.seat: int(c.runs[p]) for c in changes for p in ("port", "tls-port") if c.closes(p)}
+        answers = self.transport.ask(dict.fromkeys(closing, (("CLIENT", "LIST"),)), timeout=TIMEOUT) if closing else {}
+        heard = {seat: answer[0] for seat, answer in answers.items() if not isinstance(answer, Silence)}
+        lists = {seat: reply.decode("utf-8", "replace") for seat, reply in heard.items() if isinstance(reply, bytes)}
+        return port_hazards(changes, {e: clients_at(text.splitlines(), closing[e]) for e, text in lists.items()})
+
+    def apply(self, seats: Iterable[Seat], progress: Progress = no_progress) -> None:
+        """Carry out the phases that `forecast` gives.
+
+        Raises:
+            ApplyError: ``tls-not-changed``: a server refused a change, or the change took longer than its limit.
+        """
+        phases = tls_phases(self._changes(seats)) if self.writes_files else ()
+        for phase in phases:
+            progress(ProgressEvent(Moment.STARTED, phase.name, count(len(phase.steps), "step")))
+            self.done.append(phase)
+            lacking = self._send(phase) or self._await(phase)
+            if lacking:
+                progress(ProgressEvent(Moment.FAILED, phase.name))
+                lines = "\n".join(f"- {seat}: {why}" for seat, why in lacking.items())
+                hint = (
+                    f"see that server's log, then run  shardwright deploy {ENVIRONMENT}  again: it continues from there"
+                )
+                raise ApplyError("tls-not-changed", f"{phase.name}: not done on all servers\n{lines}", hint=hint)
+            progress(ProgressEvent(Moment.FINISHED, phase.name))
+        if phases:
+            self.reconnect()
+
+    def _changes(self, seats: Iterable[Seat]) -> tuple[Change, ...]:
+        """The running servers, with their current settings and those in their files."""
+        asked = (("CONFIG", "GET", *SET_LIVE, LINKS), ("INFO", "replication"))
+        answers = self.transport.ask(dict.fromkeys(seats, asked), timeout=TIMEOUT)
+        heard = {
+            seat: (parse_settings(answer[0]), number(parse_fields(text_of(answer[1])), "master_port"))
+            for seat, answer in answers.items()
+            if not isinstance(answer, Silence) and not any(isinstance(reply, ReplyError) for reply in answer)
+        }
+        ports = {0, *(self.transport.endpoint(seat).port for seat in heard)}
+        if self.served is None and all(_is_plain(runs) and copies in ports for runs, copies in heard.values()):
+            return ()  # Most clusters have no TLS at all: then there is no need to render the files.
+        files = self.wanted()
+        return tuple(
+            Change(seat, runs, files[seat], self.transport.endpoint(seat).bus_port, copies)
+            for seat, (runs, copies) in heard.items()
+            if seat in files
+        )
+
+    def _send(self, phase: Phase) -> dict[Seat, str]:
+        """Send the steps to all servers at the same moment. Returns the error message of each server that refused."""
+        steps = [step for step in phase.steps if isinstance(step, ChangeTls)]
+        before = self._read([step for step in steps if step.temporary])
+        try:
+            return self._set({step.node: step.settings for step in steps})
+        finally:
+            if before:
+                self.clock.sleep(CLOSED)
+                self._set(before)
+
+    def _set(self, settings: Mapping[Seat, Collection[tuple[str, str]]]) -> dict[Seat, str]:
+        answers = self.transport.ask({seat: _commands(pairs) for seat, pairs in settings.items()}, timeout=TIMEOUT)
+        return {seat: words for seat, answer in answers.items() if (words := refusal_of(answer))}
+
+    def _read(self, steps: Collection[ChangeTls]) -> dict[Seat, Collection[tuple[str, str]]]:
+        """The current values of the settings that these steps change."""
+        asked = {step.node: (("CONFIG", "GET", *dict(step.settings)),) for step in steps}
+        answers = self.transport.ask(asked, timeout=TIMEOUT) if asked else {}
+        return {
+            seat: parse_settings(answer[0]).items()
+            for seat, answer in answers.items()
+            if not isinstance(answer, Silence)
+        }
+
+    def _await(self, phase: Phase) -> dict[Seat, str]:
+        """Wait until the phase is done. After its time limit, returns what is missing on each server."""
+        seats, end = [step.node for step in phase.steps], self.clock.now() + phase.limit
+        while lacking := self._lacking(phase.until, seats):
+            if self.clock.now() > end:
+                return lacking
+            self.clock.sleep(PACE)
+        return {}
+
+    def _lacking(self, until: Until, seats: Collection[Seat]) -> dict[Seat, str]:
+        if until is Until.SERVED and self.served is not None:
+            shown = self.served(seats)
+            return {seat: "new connections with TLS fail" for seat in seats if seat not in shown}
+        if until is Until.LINKED:
+            asked = (("INFO", "replication"), ("CLUSTER", "NODES"))
+            answers = self.transport.ask(dict.fromkeys(seats, asked), timeout=TIMEOUT)
+            ports = {str(self.transport.endpoint(seat).peer_port) for seat in seats}
+            return {seat: words for seat, answer in answers.items() if (words := _unlinked(answer, ports))}
+        return {}
+
+
+def _is_plain(settings: Mapping[str, str]) -> bool:
+    """Whether a server has no TLS, and no unfinished TLS change."""
+    return settings.get("tls-port", "0") == "0" and settings.get(LINKS) != CLOSING
+
+
+def _commands(settings: Collection[tuple[str, str]]) -> tuple[Command, ...]:
+    announces = ANNOUNCED in dict(settings)
+    return (config_set_all(settings), *([config_set(ANNOUNCED, "0")] if announces else []))
+
+
+def _unlinked(answer: Answer, ports: Collection[str]) -> str:
+    """The first broken link of a server, as text; empty if all links work.
+
+    Its primary must be reached at one of `ports`.
+    """
+    if refused := refusal_of(answer):
+        return refused
+    assert not isinstance(answer, Silence)
+    told = parse_fields(text_of(answer[0]))
+    if told.get("master_link_status", "up") != "up":
+        return "it has no link to its primary"
+    if "master_port" in told and told["master_port"] not in ports:
+        return f"it still replicates from port {told['master_port']} of its primary"
+    lines = [] if isinstance(answer[1], ReplyError) else [line.split() for line in text_of(answer[1]).splitlines()]
+    down = [
+        words[1] for words in lines if "disconnected" in words[7:8] and not {"fail", "noaddr"} & {*words[2].split(",")}
+    ]
+    return f"it has no link to {down[0].partition('@')[0]}" if down else ""

@@ -1,0 +1,1 @@
+"""The parts of `modes.settings` that have effects."""

@@ -1,0 +1,1 @@
+"""What a host needs: packages, files, services and kernel settings. Pure."""

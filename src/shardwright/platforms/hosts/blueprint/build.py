@@ -1,0 +1,304 @@
+"""`blueprint`: builds the blueprint of one host. Pure.
+
+A mode decides which processes a seat has; the front ends write the files to the host. The service manager must be known
+before: `auto` depends on the host, and the same arguments must always give the same blueprint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from shardwright.errors import Problem, SpecError
+from shardwright.model.certificates import Certificates
+from shardwright.model.endpoint import Endpoint
+from shardwright.model.process import Home, Process
+from shardwright.model.seat import Seat
+from shardwright.platforms.hosts.blueprint import service_files
+from shardwright.platforms.hosts.blueprint.model import (
+    Blueprint,
+    Directory,
+    EngineInstall,
+    File,
+    Instance,
+    KernelSetting,
+    Mount,
+    User,
+)
+from shardwright.platforms.hosts.blueprint.paths import HostPaths
+from shardwright.platforms.hosts.seats import endpoints_of
+from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
+from shardwright.spec.mounts import NFS_OPTIONS, MountSpec
+
+_NETWORK = ("nfs", "nfs4", "cifs", "ceph", "glusterfs")
+_BACKLOG_FLOOR = 4096
+
+
+@dataclass(frozen=True, slots=True)
+class Running:
+    """A process with its paths and ports on the host."""
+
+    process: Process
+    home: Home
+    instance: Instance
+
+    @property
+    def port(self) -> int:
+        """The port that the process listens on when it is ready. No other process on the host has the same one."""
+        return self.instance.endpoint.port
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """The values from which all files of one host are rendered.
+
+    Attributes:
+        spec: the spec, with a service manager other than `AUTO`.
+        host: one of its hosts.
+        engine: the engine that is installed there.
+        paths: the paths of the cluster.
+        user: the user that runs the servers; empty if nothing needs root.
+        sentinels: all Sentinels of the deployment, as ``address:port``.
+    """
+
+    spec: ClusterSpec
+    host: HostSpec
+    engine: EngineInstall
+    paths: HostPaths
+    user: str
+    sentinels: tuple[str, ...] = ()
+
+    @property
+    def manager(self) -> ServiceManager:
+        """The service manager that starts the servers; never `AUTO`."""
+        return self.spec.service_manager
+
+    @property
+    def notify(self) -> bool:
+        """Whether the servers tell systemd that they are ready."""
+        return self.manager is ServiceManager.SYSTEMD and self.engine.notify
+
+    @property
+    def layout(self) -> tuple[tuple[str, str], ...]:
+        """See `Blueprint.layout`."""
+        return (
+            ("mode", self.spec.mode.value),
+            ("service_manager", self.manager.value),
+            ("paths.config", str(self.spec.paths.config)),
+            ("paths.run", str(self.spec.paths.run)),
+        )
+
+
+def blueprint(
+    spec: ClusterSpec,
+    processes: Mapping[Seat, Sequence[Process]],
+    host: str,
+    engine: EngineInstall,
+    certificates: Certificates | None = None,
+) -> Blueprint:
+    """Everything that `host` needs for the processes of its seats.
+
+    Args:
+        spec: with a service manager other than `AUTO`.
+        processes: the processes of each seat, from the mode.
+        host: name of one of the spec's hosts.
+        engine: the result of `engine_install` for `spec`.
+        certificates: for TLS; None without it.
+
+    Raises:
+        ValueError: the host is not in the spec, or the service manager is `AUTO`.
+        SpecError: a value contains a line break (``value-has-newline``), or ``user-needed``.
+    """
+    endpoints = endpoints_of(spec)
+    site = replace(_site(spec, host, engine), sentinels=_sentinels(endpoints, processes))
+    kernel = _kernel(spec) if site.user else ()
+    seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
+    trusted = site.paths.trusted(certificates.ca) if certificates is not None else ""
+    peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
+    running = [
+        _running(site, seat, at, process, trusted, peers) for seat, at in seats.items() for process in processes[seat]
+    ]
+    return Blueprint(
+        cluster=spec.name,
+        host=host,
+        manager=site.manager,
+        engine=engine,
+        user=User(site.user) if site.user else None,
+        kernel=kernel,
+        mounts=tuple(_mount(mount, site) for mount in spec.mounts),
+        directories=_directories(site, running),
+        files=(
+            *service_files.scripts(site, running),
+            *(_certificate_files(site, certificates) if certificates else ()),
+            *(file for one in running for file in _files(site, one)),
+            *service_files.services(site, running),
+            *(service_files.kernel_files(site, kernel) if site.user else ()),
+        ),
+        instances=tuple(one.instance for one in running if not one.process.sidecar),
+        sidecars=tuple(one.instance for one in running if one.process.sidecar),
+        programs=tuple(sidecar.program for sidecar in (spec.exporter, spec.haproxy) if sidecar is not None),
+        guard=site.paths.guard,
+        control=site.paths.control if site.manager is ServiceManager.DIRECT else "",
+        ca=site.paths.ca if certificates is not None else "",
+        layout=site.layout,
+    )
+
+
+def _site(spec: ClusterSpec, host: str, engine: EngineInstall) -> Site:
+    """The site of `host`. It has no user if nothing needs root.
+
+    That is the case with the direct manager, if the spec's user is empty, the host is this machine, or shardwright logs
+    in without sudo. Then all files belong to the user who deploys, and no kernel setting is changed.
+    """
+    if spec.service_manager is ServiceManager.AUTO:
+        raise ValueError("the service manager must be decided before: it is still 'auto'")
+    machine = next((h for h in spec.hosts if h.name == host), None)
+    if machine is None:
+        raise ValueError(f"no host {host!r} in the spec of {spec.name}")
+    direct = spec.service_manager is ServiceManager.DIRECT
+    if not direct and not spec.user:
+        wanted = f"a user's name, as {spec.service_manager.value} starts the servers for root"
+        raise SpecError([Problem("user-needed", "user", "empty", wanted, "write user: shardwright")])
+    rootless = not spec.user or (direct and (machine.connect == "@local" or not machine.ssh.sudo))
+    return Site(spec, machine, engine, HostPaths.of(spec), "" if rootless else spec.user)
+
+
+def _sentinels(endpoints: Mapping[Seat, Endpoint], processes: Mapping[Seat, Sequence[Process]]) -> tuple[str, ...]:
+    return tuple(
+        f"{at.host}:{at.port + process.ports[process.ready]}"
+        for seat, at in endpoints.items()
+        for process in processes[seat]
+        if process.program == "sentinel"
+    )
+
+
+def _running(
+    site: Site, seat: Seat, at: Endpoint, process: Process, trusted: str, peers: Mapping[str, tuple[str, int]]
+) -> Running:
+    """One process of a seat. The names of its files, directories and service contain the port on which it is ready."""
+    paths, ports = site.paths, {purpose: at.port + distance for purpose, distance in process.ports.items()}
+    port = ports[process.ready]
+    data = paths.run_of(port) if process.sidecar else paths.data_of(port)
+    home = Home(
+        seat=seat.name,
+        address=at.host,
+        ports=ports,
+        data=data,
+        pidfile=f"{paths.run_of(port)}/server.pid",
+        log="" if site.manager is ServiceManager.SYSTEMD else paths.log_of(port),
+        notify=site.notify,
+        hostname=site.host.hostname,
+        ca=trusted,
+        certificate=paths.certificate,
+        peers=peers,
+    )
+    instance = Instance(
+        seat=seat,
+        endpoint=Endpoint(at.host, port, ports.get("bus", 0)),
+        service=service_files.service_name(site, process, port),
+        config=paths.file_of(port, process.files[0].name),
+        data=data,
+        pidfile=home.pidfile,
+        log=home.log,
+        started=f"{paths.run_of(port)}/config.sha256",
+        process=process.name,
+        clients=_client_ports(site.spec, port, ports.get("tls", 0)),
+    )
+    return Running(process, home, instance)
+
+
+def _client_ports(spec: ClusterSpec, port: int, tls_port: int) -> tuple[int, ...]:
+    """The ports on which a server listens for clients; empty if it has only the port of its endpoint."""
+    if spec.tls is None or tls_port in (0, port):
+        return ()
+    return (port, tls_port) if spec.tls.plain else (tls_port,)
+
+
+def _certificate_files(site: Site, certificates: Certificates) -> Iterator[File]:
+    """The CAs that the servers trust, and the servers' certificate.
+
+    The certificate and its key are in one file, so that both are replaced at the same moment.
+    """
+    mode, owner = ("0640", "root") if site.user else ("0600", "")
+    for path in (site.paths.ca, site.paths.trusted(certificates.ca)):
+        yield File(path, certificates.ca, owner, site.user, mode)
+    yield File(site.paths.certificate, certificates.hosts[site.host.name].pem, owner, site.user, mode, secret=True)
+
+
+def _files(site: Site, running: Running) -> Iterator[File]:
+    """The files of a process. The service's user can read them; only a deploy writes them."""
+    mode = "0640" if site.user else "0600"
+    owner = "root" if site.user else ""
+    for file in running.process.files:
+        path = site.paths.file_of(running.port, file.name)
+        yield File(path, file.render(running.home), owner, site.user, mode, secret=file.secret)
+    if running.process.sidecar:  # so that a later deploy finds it, even if cluster.yml no longer has it
+        path = site.paths.file_of(running.port, "sidecar")
+        yield File(path, f"{running.instance.service}\n", owner, site.user, mode)
+
+
+def _directories(site: Site, running: Sequence[Running]) -> tuple[Directory, ...]:
+    """All directories, parents first.
+
+    Only the innermost ones belong to the user of the servers. Mount points are left out: the mounted file system has
+    its own owner and mode. On NFS, root is often nobody: there, all directories belong to the servers' user, and
+    others may enter but not list them.
+    """
+    paths, user = site.paths, site.user
+    root = "root" if user else ""
+    shut = "0750" if user else "0700"
+    found = [Directory(str(p), root, root, "0755") for p in (paths.prefix, paths.programs, paths.config.parent)]
+    found.append(Directory(str(paths.config), root, user, shut))
+    found += _owned_by_servers(paths.data.parent, paths.data, site)
+    found += [Directory(paths.data_of(one.port), user, user, "0700") for one in running if not one.process.sidecar]
+    if not service_files.runtime_directory(site):
+        found += _owned_by_servers(paths.run.parent, paths.run, site)
+        found += [Directory(paths.run_of(one.port), user, user, "0750") for one in running]
+    if site.manager is not ServiceManager.SYSTEMD:
+        found += [Directory(str(paths.log.parent), root, root, "0755"), Directory(str(paths.log), user, user, shut)]
+    found += [Directory(path, user, user, "0700") for path in site.spec.backups]
+    mounted = {mount.target.rstrip("/") for mount in site.spec.mounts}
+    exports = tuple(f"{mount.target.rstrip('/')}/" for mount in site.spec.mounts if mount.fstype.startswith("nfs"))
+    first: dict[str, Directory] = {}
+    for directory in found:
+        path = directory.path
+        if path not in mounted:
+            exported = user and path.startswith(exports) and PurePosixPath(path).is_relative_to(paths.data.parent)
+            first.setdefault(path, Directory(path, user, user, "0711") if exported else directory)
+    return tuple(first.values())
+
+
+def _owned_by_servers(top: object, cluster: object, site: Site) -> list[Directory]:
+    root = "root" if site.user else ""
+    shut = "0750" if site.user else "0700"
+    return [Directory(str(top), root, root, "0755"), Directory(str(cluster), root, site.user, shut)]
+
+
+def _kernel(spec: ClusterSpec) -> tuple[KernelSetting, ...]:
+    backlog = max(_BACKLOG_FLOOR, int(spec.setting("tcp-backlog", "511")))
+    return (
+        KernelSetting("vm.overcommit_memory", "/proc/sys/vm/overcommit_memory", "1"),
+        KernelSetting("vm.swappiness", "/proc/sys/vm/swappiness", "1"),
+        KernelSetting("net.core.somaxconn", "/proc/sys/net/core/somaxconn", str(backlog), at_least=True),
+        KernelSetting("transparent_hugepage", "/sys/kernel/mm/transparent_hugepage/enabled", "madvise"),
+    )
+
+
+def _mount(mount: MountSpec, site: Site) -> Mount:
+    """The mount with its options.
+
+    Some are always added, so that an unreachable file server doesn't block the boot. With systemd, the host waits in
+    the background until an NFS server answers, because nothing starts the servers again after a failed mount. If
+    `cluster.yml` gives no options, an NFS mount gets options that prevent data loss when the file server fails.
+    """
+    nfs = mount.fstype.startswith("nfs")
+    given = list(mount.options) or (NFS_OPTIONS if nfs else "defaults,noatime").split(",")
+    waits = ["x-systemd.mount-timeout=infinity", "retry=10000"]  # minutes
+    boot = ["nofail", *(waits if nfs and site.manager is ServiceManager.SYSTEMD else ["x-systemd.mount-timeout=30s"])]
+    if mount.fstype in _NETWORK:
+        boot.insert(0, "_netdev")
+    names = {option.partition("=")[0] for option in given}
+    given += [option for option in boot if option.partition("=")[0] not in names]
+    source, needed = mount.source.replace("{host}", site.host.name), mount.target not in site.spec.backups
+    return Mount(source, mount.target, mount.fstype, ",".join(given), needed)

@@ -1,0 +1,77 @@
+"""`HostBlueprints`: the blueprints of all hosts of a spec, one for each possible service manager.
+
+With `auto`, the host decides which service manager to use. So it has a blueprint for each one, and the first inspection
+of the host asks for the paths of all of them. That saves a round trip to find out the service manager first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+
+from shardwright.model.certificates import Certificates
+from shardwright.model.process import Process
+from shardwright.model.seat import Seat
+from shardwright.platforms.hosts.blueprint.build import blueprint
+from shardwright.platforms.hosts.blueprint.engine_source import BundleFacts, engine_install
+from shardwright.platforms.hosts.blueprint.model import Blueprint, EngineInstall
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.server.start_lines import start_lines
+from shardwright.spec.model import ClusterSpec, HostSpec, Product, ServiceManager
+
+
+class HostBlueprints:
+    """The blueprints of the hosts of `spec`. Each is built once."""
+
+    def __init__(
+        self,
+        spec: ClusterSpec,
+        processes: Mapping[Seat, Sequence[Process]],
+        certificates: Certificates | None = None,
+    ) -> None:
+        self._spec = spec
+        self._processes = processes
+        self._certificates = certificates
+        self._made: dict[str, dict[ServiceManager, Blueprint]] = {}
+
+    def of(self, host: HostSpec) -> dict[ServiceManager, Blueprint]:
+        """The blueprints of a host, by service manager."""
+        if host.name not in self._made:
+            self._made[host.name] = {
+                spec.service_manager: blueprint(spec, self._processes, host.name, engine, self._certificates)
+                for spec, engine in self._decided
+            }
+        return self._made[host.name]
+
+    def fitting(self, host: HostSpec, state: HostState) -> Blueprint:
+        """The blueprint for the service manager that the host has."""
+        candidates = self.of(host)
+        return candidates.get(state.manager) or next(iter(candidates.values()))
+
+    def configurations(self) -> dict[Seat, dict[str, str]]:
+        """The directives in the configuration file of each server, without secrets."""
+        found: dict[Seat, dict[str, str]] = {}
+        for host in self._spec.hosts:
+            blueprint = next(iter(self.of(host).values()))
+            contents = {file.path: file.content for file in blueprint.files}
+            found |= {instance.seat: start_lines(contents[instance.config]) for instance in blueprint.servers}
+        return found
+
+    @cached_property
+    def _bundle(self) -> BundleFacts | None:
+        """The bundle on this control machine, with its script; None if the engine comes from packages."""
+        if self._spec.engine.product is not Product.BUNDLED:
+            return None
+        from shardwright.platforms.hosts.bundle.lookup import facts_for  # only deploys with a bundle need it
+
+        return facts_for(self._spec.engine)
+
+    @cached_property
+    def _decided(self) -> tuple[tuple[ClusterSpec, EngineInstall], ...]:
+        wanted = self._spec.service_manager
+        managers = [m for m in ServiceManager if m is not ServiceManager.AUTO]
+        specs = [
+            replace(self._spec, service_manager=m) for m in (managers if wanted is ServiceManager.AUTO else [wanted])
+        ]
+        return tuple((spec, engine_install(spec, self._bundle)) for spec in specs)

@@ -1,0 +1,205 @@
+"""The files that start, guard and monitor the processes of a host: units, scripts, kernel settings, log rotation.
+
+Part of `blueprint`. It doesn't write the configuration of servers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
+
+from shardwright.engines import engine_of
+from shardwright.model.process import SERVER, Process
+from shardwright.platforms.hosts.blueprint.model import File, KernelSetting
+from shardwright.rendering import render
+from shardwright.server.file_quoting import FILTERS
+from shardwright.spec.model import ServiceManager
+
+if TYPE_CHECKING:
+    from shardwright.platforms.hosts.blueprint.build import Running, Site
+
+_FILES_FLOOR = 65_536
+_FILES_SPARE = 4_096
+"""File descriptors for other uses than clients: two for each node on the cluster bus, some for saves and replicas."""
+
+
+def service_name(site: Site, process: Process, port: int) -> str:
+    """The name of the process on `port` in the service manager."""
+    name = _unit(site, process)
+    if site.manager is ServiceManager.SYSTEMD:
+        return f"{name}@{port}.service"
+    return f"{name}-{port}"
+
+
+def _unit(site: Site, process: Process) -> str:
+    """The common name of all processes of this kind. For servers it has only the cluster's name."""
+    own = "" if process.name == SERVER else f"-{process.name}"
+    return f"shardwright-{site.spec.name}{own}"
+
+
+def _program(site: Site, process: Process) -> str:
+    """The path of the binary for `process.program`: ``server`` or ``sentinel``. A sidecar's script names its own."""
+    programs = {"server": site.engine.server, "sentinel": site.engine.server}
+    if process.program not in programs:
+        raise ValueError(f"hosts have no program {process.program!r}; they have {', '.join(programs)}")
+    return programs[process.program]
+
+
+def runtime_directory(site: Site) -> str:
+    """The path below /run that systemd creates and removes with each server; empty if systemd doesn't manage it."""
+    run = site.paths.run
+    if site.manager is ServiceManager.SYSTEMD and run.is_relative_to("/run"):
+        return str(run.relative_to("/run"))
+    return ""
+
+
+def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
+    """The guard, and the script of the direct manager if the host uses that."""
+    values = _common(site) | {
+        "layout": site.layout,
+        "ports": " ".join(str(one.port) for one in running),
+        "others": [_launched(site, one) for one in running if one.process.name != SERVER and not one.process.sidecar],
+        "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
+        "sentinels": " ".join(site.sentinels) if site.spec.sentinel else "",
+        "primary_name": site.spec.sentinel.primary_name if site.spec.sentinel else "",
+    }
+    found = [_script(site, site.paths.guard, "sh/guard.sh.j2", values)]
+    if site.manager is ServiceManager.DIRECT:
+        found.append(_script(site, site.paths.control, "sh/service.sh.j2", values))
+    return tuple(found)
+
+
+def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
+    """The files for the service manager, and the log rotation if the journal doesn't have the logs."""
+    sentinels = " ".join(one.instance.service for one in running if one.process.program == "sentinel")
+    if site.manager is ServiceManager.SYSTEMD:
+        kinds = {one.process.name: one.process for one in running}
+        left_alone = f"/etc/needrestart/conf.d/shardwright-{site.spec.name}.conf"
+        return (
+            *(_systemd(site, process, sentinels) for process in kinds.values()),
+            _file(site, left_alone, "needrestart/cluster.conf.j2", {"cluster": site.spec.name}),
+        )
+    found = []
+    if site.manager is ServiceManager.OPENRC:
+        found += [_openrc(site, one, sentinels) for one in running]
+    if site.user:
+        values = {**_common(site), "pattern": f"{site.paths.log}/*.log"}
+        found.append(_file(site, f"/etc/logrotate.d/shardwright-{site.spec.name}", "logrotate/cluster.j2", values))
+    return tuple(found)
+
+
+def kernel_files(site: Site, kernel: Iterable[KernelSetting]) -> tuple[File, ...]:
+    """The files that set the kernel settings again at boot. The deploy itself sets them immediately."""
+    name, values = site.spec.name, _common(site)
+    pairs = [(k.name, k.value) for k in kernel if k.path.startswith("/proc/sys/")]
+    word = next(k.value for k in kernel if k.path.startswith("/sys/"))
+    sysctl = _file(
+        site, f"/etc/sysctl.d/60-shardwright-{name}.conf", "kernel/sysctl.conf.j2", {**values, "settings": pairs}
+    )
+    values |= {"word": word}
+    if site.manager is ServiceManager.SYSTEMD:
+        return sysctl, _file(site, f"/etc/tmpfiles.d/shardwright-{name}.conf", "kernel/tmpfiles.conf.j2", values)
+    if site.manager is ServiceManager.OPENRC:
+        start = f"/etc/local.d/shardwright-{name}.start"
+        return sysctl, _script(site, start, "kernel/local.start.j2", values)
+    return (sysctl,)
+
+
+def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
+    """The template unit for all processes of one kind. The instance name is the port."""
+    path, name = f"/etc/systemd/system/{_unit(site, process)}@.service", f"/%i.{process.files[0].name}"
+    if process.sidecar:
+        values = _common(site) | {"role": process.name, "config_name": name}
+        return _file(site, path, "systemd/sidecar@.service.j2", values)
+    words = "".join(f" {FILTERS['unit_exec'](word)}" for word in process.arguments)
+    values = _common(site) | _kind(site, process) | {"arguments": words, "stop": f"{process.stop / 60:g}min"}
+    values |= {"config_name": name, "sentinel_services": sentinel_services}
+    return _file(site, path, "systemd/node@.service.j2", values)
+
+
+def _openrc(site: Site, one: Running, sentinel_services: str) -> File:
+    paths, instance = site.paths, one.instance
+    values = {
+        "service": instance.service,
+        "data": instance.data,
+        "run": paths.run_of(one.port),
+        "log": paths.log_of(one.port),
+        "pidfile": instance.pidfile,
+        "stop": round(one.process.stop),
+        "port": one.port,
+        "config": instance.config,
+        "role": one.process.name,
+    }
+    path = f"/etc/init.d/{instance.service}"
+    if one.process.sidecar:
+        return _script(site, path, "openrc/sidecar.j2", _common(site) | values)
+    values |= _launched(site, one) | _kind(site, one.process) | {"sentinel_services": sentinel_services}
+    return _script(site, path, "openrc/node.j2", _common(site) | values)
+
+
+def _kind(site: Site, process: Process) -> dict[str, object]:
+    """The template values that depend on the kind of process."""
+    role = "node" if process.name == SERVER else process.name
+    return {
+        "server": _program(site, process),
+        "role": role,
+        "restart": process.restart,
+        "keeps": " ".join(process.keeps),
+    }
+
+
+def _launched(site: Site, one: Running) -> dict[str, object]:
+    """The template values for the command line of a process."""
+    config = FILTERS["sh"](f"{one.instance.data}/started.conf" if one.process.keeps else one.instance.config)
+    return {
+        "port": one.port,
+        "program": _program(site, one.process),
+        "command_line": " ".join((config, *map(FILTERS["sh"], one.process.arguments))),
+        "config": one.instance.config,
+        "keeps": " ".join(one.process.keeps),
+    }
+
+
+def _common(site: Site) -> dict[str, object]:
+    """The values that several templates use."""
+    spec, paths = site.spec, site.paths
+    clients = int(spec.setting("maxclients", "10000"))
+    return {
+        "cluster": spec.name,
+        "host": site.host.name,
+        "title": engine_of(spec.engine.product.value).title,
+        "server": site.engine.server,
+        "guard": paths.guard,
+        "prefix": paths.prefix,
+        "config_root": paths.config,
+        "data_root": paths.data,
+        "run_root": paths.run,
+        "log_root": paths.log,
+        "user": site.user,
+        "nofile": max(_FILES_FLOOR, clients + _FILES_SPARE),
+        "notify": site.notify,
+        "tls": spec.tls is not None,
+        "tls_client": "",
+        "tls_offset": spec.tls.port_offset if spec.tls is not None else 0,
+        "bus_offset": spec.bus_offset,
+        "closes_client_port": spec.tls is not None and spec.tls.closes_client_port,
+        "runtime_directory": runtime_directory(site),
+        "protect_home": "read-only" if _below(site, "/home", "/root", "/run/user") else "yes",
+        "private_tmp": "no" if _below(site, "/tmp", "/var/tmp") else "yes",  # noqa: S108 - compared, not used
+    }
+
+
+def _below(site: Site, *tops: str) -> bool:
+    """Whether a path of the cluster or the server binary is below one of `tops`, which the unit can hide."""
+    server = PurePosixPath(site.engine.server)
+    return any(f"{path}/".startswith(f"{top}/") for path in (*site.paths.all(), server) for top in tops)
+
+
+def _file(site: Site, path: str, template: str, values: dict[str, object], mode: str = "0644") -> File:
+    root = "root" if site.user else ""
+    return File(path, render(template, values), root, root, mode)
+
+
+def _script(site: Site, path: str, template: str, values: dict[str, object]) -> File:
+    return _file(site, path, template, values, mode="0755")

@@ -1,0 +1,125 @@
+"""The kinds of changes to a host, one class for each.
+
+`changes` decides which ones are needed, and `change_script` turns them into a script.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from shardwright.platforms.hosts.blueprint.model import Directory, File, Instance, KernelSetting, Mount
+from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
+
+
+@dataclass(frozen=True, slots=True)
+class InstallPackages:
+    """Install packages from the host's own repositories, preferably from `suite`.
+
+    `versions` is a range; if it is empty, the range of the engine applies.
+    """
+
+    packages: tuple[str, ...]
+    suite: str | None
+    versions: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class InstallBundle:
+    """Install the engine from the archive on the control machine."""
+
+
+@dataclass(frozen=True, slots=True)
+class MaskUnit:
+    """Mask a service of the distribution, which must never run next to ours."""
+
+    unit: str
+
+
+@dataclass(frozen=True, slots=True)
+class RemovePolicy:
+    """Remove the temporary policy-rc.d of a deploy that was killed while it installed packages."""
+
+
+@dataclass(frozen=True, slots=True)
+class CreateUser:
+    """Create a system user and a group of the same name."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class StartInstances:
+    """Start servers. With systemd and OpenRC, also start them at every boot."""
+
+    instances: tuple[Instance, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RestartInstances:
+    """Restart running servers. Only the plan of the cluster asks for this."""
+
+    instances: tuple[Instance, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class EnableInstances:
+    """Let servers start at boot that run now but are not enabled."""
+
+    instances: tuple[Instance, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class MarkInstances:
+    """Mark servers as running if they were started without that mark. Without it, a crash looks like a normal stop."""
+
+    instances: tuple[Instance, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AcceptMove:
+    """Record in the marker files of data directories that they were moved to another NFS export, or away from one."""
+
+    instances: tuple[Instance, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ReloadManager:
+    """Let systemd read its unit files again."""
+
+
+@dataclass(frozen=True, slots=True)
+class Remove:
+    """Remove something that a deploy created. `words` are the shell function to call and its arguments."""
+
+    words: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Seed:
+    """Call a function of `seed.sh`, which prepares a server for a snapshot. `size`: the bytes that it reads."""
+
+    words: tuple[str, ...]
+    size: int = 0
+
+
+Action = (
+    InstallPackages
+    | InstallBundle
+    | MaskUnit
+    | RemovePolicy
+    | CreateUser
+    | StartInstances
+    | RestartInstances
+    | RestoreIdentity
+    | CopyNodeLists
+    | EnableInstances
+    | MarkInstances
+    | AcceptMove
+    | ReloadManager
+    | Remove
+    | Seed
+    | Directory
+    | File
+    | Mount
+    | KernelSetting
+)

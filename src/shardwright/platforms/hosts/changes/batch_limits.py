@@ -1,0 +1,81 @@
+"""The rules for applying changes: time limits, when to inspect the host again, and what to check after an installation.
+
+Pure. Both pyinfra and Ansible follow these rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from shardwright.errors import ApplyError
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.changes.actions import (
+    InstallBundle,
+    InstallPackages,
+    RestartInstances,
+    Seed,
+    StartInstances,
+)
+from shardwright.platforms.hosts.changes.plan import Change, Stage, engine_fits
+from shardwright.platforms.hosts.changes.removal import Removal
+from shardwright.platforms.hosts.changes.service_commands import start_seconds
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.refused_changes import engine_paths
+from shardwright.spec.model import HostSpec
+
+LOOK_SECONDS = 90
+LOCK_WAIT_SECONDS = 120
+BATCH_SECONDS = 120
+INSTALL_SECONDS = 900
+STOP_SECONDS = 1000
+"""systemd gives a server 15 minutes to save its last snapshot."""
+SLOWEST_DISK = 5e6
+"""Bytes per second."""
+SHOWN = 3
+FORESEEN = frozenset({Stage.OWNERSHIP, Stage.FILES, Stage.KERNEL, Stage.SERVICES, Stage.IDENTITIES})
+"""Stages after which the host is not inspected again, because no later stage depends on their result."""
+
+
+def needs_new_look(found: Iterable[Change]) -> bool:
+    """Whether later stages depend on the result of these changes, so that the host must be inspected again."""
+    return not FORESEEN.issuperset(change.stage for change in found)
+
+
+def batch_timeout(found: Sequence[Change], blueprint: Blueprint, wait: int) -> float:
+    """Time limit of a batch, in seconds. `wait` is the part of it for another process that installs packages."""
+    installs = any(isinstance(c.action, InstallPackages | InstallBundle) for c in found)
+    starts = sum(len(c.action.instances) for c in found if isinstance(c.action, StartInstances | RestartInstances))
+    stops = any(c.stage is Removal.SERVICES for c in found)
+    limit = BATCH_SECONDS + start_seconds(blueprint) * starts
+    limit += INSTALL_SECONDS + wait if installs else 0
+    limit += int(sum(c.action.size for c in found if isinstance(c.action, Seed)) / SLOWEST_DISK)
+    return limit + (STOP_SECONDS if stops else 0)
+
+
+def summary(done: Sequence[str]) -> str:
+    """The changes that were made, in one line: the first few, and how many more there are."""
+    more = f"; and {len(done) - SHOWN} more" if len(done) > SHOWN else ""
+    return "; ".join(done[:SHOWN]) + more
+
+
+def check_engine(host: HostSpec, blueprint: Blueprint, state: HostState, found: Iterable[Change]) -> None:
+    """Check that the installed engine is the wanted one, and that the running servers can be upgraded to it.
+
+    Raises:
+        ApplyError: ``engine-version``.
+        PlanError: ``upgrade-path`` or ``downgrades``. No running server was changed.
+    """
+    if not any(isinstance(c.action, InstallPackages | InstallBundle) for c in found):
+        return
+    if engine_fits(blueprint, state):
+        for error in engine_paths(subject(host), blueprint, state):
+            raise error
+        return
+    engine = blueprint.engine
+    said = state.engine or f"there is no {engine.server}"
+    raise ApplyError(
+        "engine-version",
+        f"{subject(host)}: {engine.server} --version: {said}; wanted {engine.product} {engine.versions}",
+        hint=f"see what the host offers: apt-cache policy {engine.product}-server; or engine: bundled",
+    )

@@ -1,0 +1,247 @@
+"""Turns the changes of one batch into a script, and parses the script's output. Pure text.
+
+The script contains file contents as base64, so it is only sent by stdin. If later stages depend on the result, the
+script ends by inspecting the host again. That way the change and the inspection take one round trip.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+import shlex
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from shardwright.platforms.hosts.blueprint.model import (
+    Blueprint,
+    BundleSource,
+    Directory,
+    File,
+    Instance,
+    KernelSetting,
+    Mount,
+)
+from shardwright.platforms.hosts.changes.actions import (
+    AcceptMove,
+    CreateUser,
+    EnableInstances,
+    InstallBundle,
+    InstallPackages,
+    MarkInstances,
+    MaskUnit,
+    ReloadManager,
+    Remove,
+    RemovePolicy,
+    RestartInstances,
+    Seed,
+    StartInstances,
+)
+from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
+from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
+from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, script_text
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.rendering import render
+from shardwright.spec.model import ServiceManager
+
+_LIBRARY = ("reason.sh", "services.sh", "apply.sh", "versions.sh", "packages.sh")
+_STATE = "state"
+_END = "SHARDWRIGHT_END_OF_CONTENT"
+_CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """Why a batch stopped: the change that failed, a stable code, what was seen, and a hint if there is one."""
+
+    change: Change | None
+    code: str
+    seen: str
+    hint: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class BatchResult:
+    """The result of a batch: completed changes, warnings, the failure that stopped it, and the state of the host."""
+
+    done: tuple[Change, ...] = ()
+    warnings: tuple[tuple[str, str], ...] = ()
+    failure: Failure | None = None
+    state: HostState | None = field(default=None, repr=False)
+
+
+def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, look: str, *, lock_wait: int) -> str:
+    """A script that makes `changes` in order and stops at the first failure.
+
+    Args:
+        changes: of one stage.
+        blueprint: of the host.
+        family: the host's operating system family.
+        look: a script from `host_questions.look_script` that inspects the host at the end, or empty.
+        lock_wait: seconds to wait for another process that installs packages.
+    """
+    masks = [number for number, change in enumerate(changes) if isinstance(change.action, MaskUnit)]
+    writer = _Writer(blueprint, family, lock_wait, masks[-1] if masks else -1)
+    steps = [writer.step(number, change) for number, change in enumerate(changes)]
+    bundle = next((c for c in changes if isinstance(c.action, InstallBundle)), None)
+    tail = f"exit 0\n{_payload(blueprint)}" if bundle else "exit 0"
+    removes = any(isinstance(c.action, Remove) for c in changes)
+    names = _LIBRARY + (("remove.sh", "prune.sh") if removes else ())
+    library = [script_text(name) for name in names]
+    library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
+    return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, tail])
+
+
+def seed_library(blueprint: Blueprint) -> str:
+    """The shell functions of `Seed`."""
+    user = shlex.quote(blueprint.user.name if blueprint.user else "")
+    return f"user={user}\n{render('sh/as_user.sh.j2', {})}\n{script_text('seed.sh')}"
+
+
+def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, errors: Iterable[str]) -> BatchResult:
+    """The result of a batch, from the output of its script."""
+    done: list[Change] = []
+    warnings: list[tuple[str, str]] = []
+    failure: Failure | None = None
+    rows = list(lines)
+    at = rows.index(_STATE) if _STATE in rows else len(rows)
+    for row in rows[:at]:
+        kind, _, rest = row.partition("\t")
+        number, _, words = rest.partition("\t")
+        change = changes[int(number)] if number.isdigit() and int(number) < len(changes) else None
+        if kind == "did" and change is not None:
+            done.append(change)
+        elif kind == "warn":
+            coded = explain_failure(words, change)
+            warnings.append((coded.code, f"{coded.seen}; {coded.hint}"))
+        elif kind == "fail":
+            failure = explain_failure(words, change)
+    if at == len(rows) and failure is None:
+        words = " ".join(errors)[-300:] or "it ended without a message" + ("" if ok else ", but failed")
+        failure = explain_failure(words, None)
+    return BatchResult(tuple(done), tuple(warnings), failure, parse(rows[at + 1 :]) if at < len(rows) else None)
+
+
+def explain_failure(words: str, change: Change | None) -> Failure:
+    """The failure that the output of a command describes. Detects full and read-only disks for every command."""
+    text = " ".join(words.split())
+    if (coded := _CODED.search(text)) is not None:
+        return Failure(change, coded["code"], coded["seen"], coded["hint"] or "")
+    if "No space left" in text or "Disk quota exceeded" in text:
+        return Failure(change, "disk-full", text, "make room there (df -h), then run again")
+    if "Read-only file system" in text:
+        return Failure(change, "read-only", text, "find out why it is read-only (dmesg, mount), remount it, run again")
+    if "Operation not permitted" in text or "Permission denied" in text:
+        return Failure(
+            change, "not-permitted", text, "look at the path's owner and attributes (lsattr), and at ssh.sudo"
+        )
+    return Failure(
+        change, "change-failed", text, "fix what the message says, then run again: it skips what is already done"
+    )
+
+
+def _payload(blueprint: Blueprint) -> str:
+    source = blueprint.engine.source
+    assert isinstance(source, BundleSource)
+    encoded = base64.encodebytes(Path(source.archive).read_bytes()).decode()
+    return f"#payload\n{encoded}#end of payload"
+
+
+@dataclass(frozen=True, slots=True)
+class _Writer:
+    blueprint: Blueprint
+    family: str
+    lock_wait: int
+    last_mask: int
+
+    def step(self, number: int, change: Change) -> str:
+        """The shell lines for one change."""
+        match change.action:
+            case File() as file:
+                return self._file(number, file)
+            case Directory(path, owner, group, mode):
+                return self._call("step", number, "folder", path, owner, group, mode)
+            case CreateUser(name):
+                return self._call("step", number, "account", name)
+            case KernelSetting(name, path, value):
+                return self._call("try", number, "kernel", path, value, name)
+            case Mount(source, target, fstype, options, needed):
+                return self._call("step" if needed else "try", number, "attach", source, target, fstype, options)
+            case MaskUnit(unit):
+                return self._call("step", number, "mask", unit, *["reload"] * (number == self.last_mask))
+            case RemovePolicy():
+                return self._call("step", number, "release_policy")
+            case InstallPackages(packages, suite, versions):
+                return self._packages(number, packages, suite or "", versions or self.blueprint.engine.versions)
+            case InstallBundle():
+                return self._bundle(number)
+            case Remove(words) | Seed(words):
+                return self._call("step", number, *words)
+            case ReloadManager():
+                return self._call("step", number, "reload")
+            case RestoreIdentity(instance, node_id):
+                return self._guard("step", number, "restore", str(instance.endpoint.port), node_id)
+            case CopyNodeLists(pairs):
+                return self._guard("try", number, "keep", *(f"{i.endpoint.port}={node_id}" for i, node_id in pairs))
+            case EnableInstances(instances):
+                return self._call("step", number, "enable_systemd", *(i.service for i in instances))
+            case MarkInstances(instances):
+                return self._guard("step", number, "running", *(str(i.endpoint.port) for i in instances))
+            case AcceptMove(instances):
+                return self._guard("step", number, "moved", *(str(i.endpoint.port) for i in instances))
+            case StartInstances(instances):
+                return self._start(number, instances)
+            case RestartInstances(instances):
+                how = self._how(instances)
+                return "\n".join(self._call(how, number, *w) for w in restart_calls(self.blueprint, instances))
+
+    def _how(self, instances: tuple[Instance, ...]) -> str:
+        """How to start these: a sidecar that fails must not stop a deploy."""
+        return "try" if self.blueprint.are_sidecars(instances) else "step"
+
+    @staticmethod
+    def _call(how: str, number: int, *words: str) -> str:
+        return " ".join([how, str(number), *map(shlex.quote, words)])
+
+    def _guard(self, how: str, number: int, *words: str) -> str:
+        return self._call(how, number, "guarded", self.blueprint.guard, *words)
+
+    def _file(self, number: int, file: File) -> str:
+        content = base64.encodebytes(file.content.encode()).decode()
+        call = self._call("step", number, "put", file.path, file.owner, file.group, file.mode)
+        ours = any(file.path == i.config for i in self.blueprint.instances)
+        kept = f"remember {shlex.quote(file.path)}\n" if ours else ""
+        return f"{kept}{call} <<'{_END}'\n{content}{_END}"
+
+    def _packages(self, number: int, packages: tuple[str, ...], suite: str, versions: str) -> str:
+        words = (str(self.lock_wait), suite, dpkg_bounds(versions), versions, *packages)
+        return self._call("step", number, f"packages_{self.family}", *words)
+
+    def _bundle(self, number: int) -> str:
+        source = self.blueprint.engine.source
+        assert isinstance(source, BundleSource)
+        encoded = base64.encodebytes(source.install_script.encode()).decode()
+        unpack = 'sed \'1,/^#payload$/d; /^#end of payload$/,$d\' "$work/script" | base64 -d >"$work/bundle"'
+        install = self._call("step", number, "sh", "{work}/install").replace("'{work}/install'", '"$work/install"')
+        arguments = " ".join(map(shlex.quote, (source.sha256, source.target, source.current)))
+        return (
+            f'{unpack}\nbase64 -d >"$work/install" <<\'{_END}\'\n{encoded}{_END}\n{install} "$work/bundle" {arguments}'
+        )
+
+    def _start(self, number: int, instances: tuple[Instance, ...]) -> str:
+        ports, how = [str(i.endpoint.port) for i in instances], self._how(instances)
+        guarded = self.blueprint.guard and not self.blueprint.are_sidecars(instances)
+        lines = [self._guard("step", number, "adopt", *ports)] if guarded else []
+        if self.blueprint.manager is ServiceManager.SYSTEMD:
+            pairs = [f"{i.service}={i.client_ports[0]:04X}" for i in instances]
+            lines.append(self._call(how, number, "enable_systemd", *(i.service for i in instances)))
+            limit = str(start_seconds(self.blueprint))
+            lines.append(self._call(how, number, "start_systemd", limit, data_pattern(instances), *pairs))
+        elif self.blueprint.manager is ServiceManager.OPENRC:
+            lines.append(self._call(how, number, "start_openrc", *(i.service for i in instances)))
+        else:
+            places = log_pattern(instances), data_pattern(instances)
+            lines.append(self._call(how, number, "start_direct", self.blueprint.control, *places, *ports))
+        return "\n".join(lines)

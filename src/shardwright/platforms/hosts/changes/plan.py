@@ -1,0 +1,342 @@
+"""`changes`: compares the blueprint of a host with its state, and returns the changes that the host needs, in order.
+
+Pure; `change_script` turns the changes into a script. They never stop or restart a running server. If its files differ from
+those that it started with, `restart_needed` says so, and the plan of the cluster decides about a restart
+(`control.supervisor`).
+
+The `appendonly` line of an instance that has data follows the data, not `cluster.yml`. A server that starts with the
+wrong value comes up empty or with old data. So a deploy first writes the line that fits the data, then switches the
+running server, and only then (`settled=True`) writes the line from `cluster.yml`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+
+from shardwright.engines import VersionRange, identify_binary
+from shardwright.errors import ObservationError
+from shardwright.platforms.hosts.blueprint.model import (
+    Blueprint,
+    Directory,
+    File,
+    Instance,
+    PackageSource,
+)
+from shardwright.platforms.hosts.blueprint.sidecars import install_sidecars, sidecar_services
+from shardwright.platforms.hosts.changes.actions import (
+    AcceptMove,
+    Action,
+    CreateUser,
+    EnableInstances,
+    InstallBundle,
+    InstallPackages,
+    MarkInstances,
+    MaskUnit,
+    ReloadManager,
+    RemovePolicy,
+    StartInstances,
+)
+from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_restorable
+from shardwright.platforms.hosts.state.host_questions import OPENSSL
+from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
+from shardwright.platforms.hosts.state.model import HostState, PathState
+from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
+from shardwright.platforms.hosts.storage.mounted_exports import other_export
+from shardwright.server.appendonly import APPENDONLY, SWITCHING, with_appendonly
+from shardwright.spec.model import ServiceManager
+
+_LOGINS = re.compile(
+    r"^(?:requirepass|masteruser|masterauth|user|protected-mode|sentinel sentinel-(?:user|pass)) .*\n", re.MULTILINE
+)
+_VERSION = re.compile(r"\bv=([0-9.]+)")
+
+
+class Stage(StrEnum):
+    """The batches in which a host is changed. Each takes one round trip. The values are the names of the operations."""
+
+    ENGINE = "Install engine"
+    MOUNTS = "Mount storage"
+    OWNERSHIP = "Create user and directories"
+    FILES = "Write files"
+    KERNEL = "Kernel settings"
+    SERVICES = "Start services"
+    IDENTITIES = "Restore identities"
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One change: its batch, a short text without secrets, and the action."""
+
+    stage: StrEnum
+    text: str
+    action: Action = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class HostChanges:
+    """The changes that a host needs.
+
+    Attributes:
+        changes: in order.
+        warnings: (code, text) of differences that we can't change, such as a kernel setting in a container.
+        restart_needed: (instance's name, the files that differ from those that the running server started with).
+        deferred: names of instances whose `appendonly` line still follows their data.
+    """
+
+    changes: tuple[Change, ...]
+    warnings: tuple[tuple[str, str], ...] = ()
+    restart_needed: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    deferred: tuple[str, ...] = ()
+
+    def of(self, stage: Stage) -> tuple[Change, ...]:
+        """The changes of one batch."""
+        return tuple(c for c in self.changes if c.stage is stage)
+
+
+def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) -> HostChanges:
+    """The changes that the host needs, in order.
+
+    Args:
+        blueprint: of the host; its `manager` must not be `auto`.
+        state: of the host.
+        settled: the running servers already have the `appendonly` value from `cluster.yml`, so the files may have it,
+            too.
+    """
+    deferred = {} if settled else _deferred(blueprint, state)
+    files = tuple(_as_deferred(f, blueprint, deferred) for f in blueprint.files)
+    found = [
+        *_engine(blueprint, state),
+        *_tools(blueprint, state),
+        *_mounts(blueprint, state),
+        *_ownership(blueprint, state),
+        *_files(files, state),
+        *_kernel(blueprint, state),
+        *_services(blueprint, state, files),
+        *(Change(Stage.SERVICES, text, action) for text, action in sidecar_services(blueprint, state)),
+    ]
+    return HostChanges(
+        tuple(found),
+        tuple(kernel_warnings(blueprint, state)),
+        tuple(_restarts(blueprint, state)),
+        tuple(deferred),
+    )
+
+
+def engine_fits(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the server binary exists and reports the wanted product and a wanted version."""
+    if not state.engine:
+        return False
+    try:
+        product, version = identify_binary(state.engine)
+    except ObservationError:
+        return False
+    return product == blueprint.engine.product and VersionRange.parse(blueprint.engine.versions).contains(version)
+
+
+def packages_for(source: PackageSource, state: HostState) -> tuple[str, ...]:
+    """The names of the engine's packages on this system; empty if we don't know the system."""
+    known = dict(source.packages)
+    return known.get(state.family, known.get("el", ()) if state.family == "redhat" else ())
+
+
+def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    engine = blueprint.engine
+    if state.policy_leftover:
+        yield Change(Stage.ENGINE, "remove the policy-rc.d that an interrupted run left", RemovePolicy())
+    if state.init == "systemd":
+        for unit in engine.masked_units:
+            if unit.endswith(".service") and state.unit(unit).load != "masked":
+                yield Change(Stage.ENGINE, f"mask {unit}", MaskUnit(unit))
+    if isinstance(engine.source, PackageSource):
+        wanted = packages_for(engine.source, state)
+        missing = [name for name in wanted if name not in dict(state.packages)]
+        if missing or not engine_fits(blueprint, state):
+            text = f"install {' '.join(wanted)}" + (f" from {engine.source.suite}" if engine.source.suite else "")
+            if state.upgrades:
+                others = ", ".join(f"{name} {old} to {new}" for name, old, new in state.upgrades)
+                text += f", which upgrades {others}"
+            elif engine.source.suite and not state.coming:
+                text += " (this may upgrade other packages; to see which, run apt-get update there first)"
+            yield Change(Stage.ENGINE, text, InstallPackages(wanted, engine.source.suite))
+    elif state.bundle_current not in _names(engine.source.target) or not engine_fits(blueprint, state):
+        yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())
+
+
+def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """Install openssl if the scripts on the host need it.
+
+    This works only with packages. With a bundle the host may have no repository, so `preflight` refuses it without
+    openssl.
+    """
+    if (
+        blueprint.encrypted
+        and state.path(OPENSSL).kind == "absent"
+        and isinstance(blueprint.engine.source, PackageSource)
+    ):
+        yield Change(Stage.ENGINE, "install openssl", InstallPackages(("openssl",), None, "any"))
+    yield from (Change(Stage.ENGINE, text, action) for text, action in install_sidecars(blueprint, state))
+
+
+def _names(target: str) -> tuple[str, str]:
+    return target, target.rsplit("/", 1)[-1]
+
+
+def _mounts(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    mounted, fstab = dict(state.mounted), dict(state.fstab)
+    for mount in blueprint.mounts:
+        entry = fstab.get(mount.target)
+        listed = entry and (entry.source, entry.fstype, entry.options) == (mount.source, mount.fstype, mount.options)
+        if not listed or mount.target not in mounted or other_export(mount, state):
+            yield Change(Stage.MOUNTS, f"mount {mount.source} on {mount.target}", mount)
+
+
+def _ownership(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    if blueprint.user and not (state.user and state.group):
+        yield Change(Stage.OWNERSHIP, f"create the system user {blueprint.user.name}", CreateUser(blueprint.user.name))
+    for directory in blueprint.directories:
+        now = state.path(directory.path)
+        if now.kind == "absent":
+            yield Change(Stage.OWNERSHIP, f"make {directory.path}", directory)
+        elif wrong := _wrong(directory, now):
+            yield Change(Stage.OWNERSHIP, f"set {wrong} of {directory.path}", directory)
+
+
+def _wrong(wanted: Directory | File, now: PathState) -> str:
+    """Which of mode, owner and group differ, as text."""
+    wrong = ["mode"] if now.kind != "link" and int(now.mode or "0", 8) != int(wanted.mode, 8) else []
+    wrong += ["owner"] if wanted.owner and now.owner != wanted.owner else []
+    wrong += ["group"] if wanted.group and now.group != wanted.group else []
+    return " and ".join(wrong)
+
+
+def _files(files: tuple[File, ...], state: HostState) -> Iterator[Change]:
+    for file in files:
+        now = state.path(file.path)
+        if now.kind != "file" or now.sha256 != sha256_of(file.content):
+            yield Change(Stage.FILES, f"{'write' if now.kind == 'absent' else 'rewrite'} {file.path}", file)
+        elif wrong := _wrong(file, now):
+            yield Change(Stage.FILES, f"set {wrong} of {file.path}", file)
+
+
+def _kernel(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    for setting in blueprint.kernel:
+        now = dict(state.kernel).get(setting.path)
+        if now is not None and now.writable and not meets(setting, now.value):
+            yield Change(Stage.KERNEL, f"set {setting.name} to {setting.value} (was {now.value})", setting)
+
+
+def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
+    manager = blueprint.manager
+    stopped = tuple(i for i in blueprint.instances if not is_running(i, state, manager))
+    if manager is ServiceManager.SYSTEMD:
+        units = any(c.text for c in _files(files, state) if "/systemd/" in _path_of(c))
+        if units or any(state.unit(i.service).needs_reload for i in (*blueprint.instances, *blueprint.sidecars)):
+            yield Change(Stage.SERVICES, "reload the units of systemd", ReloadManager())
+        asleep = tuple(
+            i for i in blueprint.instances if i not in stopped and state.unit(i.service).enabled != "enabled"
+        )
+        if asleep:
+            yield Change(Stage.SERVICES, f"enable {_listed(asleep)} at boot", EnableInstances(asleep))
+    if unmarked := tuple(i for i in blueprint.servers if i not in stopped and i.name in state.unmarked):
+        yield Change(Stage.SERVICES, f"mark {_listed(unmarked)} as running", MarkInstances(unmarked))
+    if moved := tuple(i for i in stopped if i.endpoint.port in dict(state.moved)):
+        yield Change(Stage.SERVICES, f"accept the moved data of {_listed(moved)}", AcceptMove(moved))
+    lost = servers_without_node_list(blueprint, state)
+    if ready := tuple(i for i in stopped if i not in lost):
+        yield Change(Stage.SERVICES, f"start {_listed(ready)}", StartInstances(ready))
+    for instance in lost:
+        action = RestoreIdentity(instance, state.nodes_of(instance.endpoint.port).saved_id)
+        yield Change(Stage.IDENTITIES, f"restore nodes.conf of {instance.name}", action)
+    if lost:
+        yield Change(Stage.IDENTITIES, f"start {_listed(lost)}", StartInstances(lost))
+
+
+def servers_without_node_list(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    """Stopped servers with a saved copy of `nodes.conf`, whose own is damaged, or missing although there is data."""
+    stopped = (i for i in blueprint.instances if not is_running(i, state, blueprint.manager))
+    return tuple(i for i in stopped if is_restorable(state.nodes_of(i.endpoint.port), state.data_of(i.name)))
+
+
+def _path_of(change: Change) -> str:
+    return change.action.path if isinstance(change.action, File) else ""
+
+
+def _listed(instances: tuple[Instance, ...]) -> str:
+    return ", ".join(i.name for i in instances)
+
+
+def _restarts(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, tuple[str, ...]]]:
+    for instance in blueprint.instances:
+        reasons = [instance.config] if config_changed(instance, blueprint, state) else []
+        reasons += [_program(instance, blueprint, state)] if binary_changed(instance, blueprint, state) else []
+        if reasons and is_running(instance, state, blueprint.manager):
+            yield instance.name, tuple(reasons)
+
+
+def _program(instance: Instance, blueprint: Blueprint, state: HostState) -> str:
+    """The path of the server's binary, with the running and the installed version if they differ."""
+    process = state.process(server_process(instance, state, blueprint.manager))
+    found = [_VERSION.search(text) for text in (process.version if process else "", state.engine)]
+    versions = [match[1] for match in found if match]
+    changed = f" ({versions[0]} runs, {versions[1]} is installed)" if len(set(versions)) == 2 else ""
+    return f"{blueprint.engine.server}{changed}"
+
+
+def config_changed(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the running server started with a configuration that differs from the blueprint."""
+    content = next((f.content for f in blueprint.files if f.path == instance.config), "")
+    started = dict(state.started).get(instance.name)
+    return bool(started) and started not in _accepted_hashes(content)
+
+
+def binary_changed(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
+    """Whether the server runs another binary than its service would start now."""
+    process = state.process(server_process(instance, state, blueprint.manager))
+    if process is None or not process.binary:
+        return False
+    return process.binary.endswith(" (deleted)") or (bool(state.server) and process.binary != state.server)
+
+
+def awaits_program(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
+    """Names of running servers that a deploy restarts because their program is new, or is about to be installed."""
+    new = any(isinstance(change.action, InstallBundle | InstallPackages) for change in _engine(blueprint, state))
+    running = (i for i in blueprint.servers if is_running(i, state, blueprint.manager))
+    return tuple(i.name for i in running if new or binary_changed(i, blueprint, state))
+
+
+def _accepted_hashes(content: str) -> tuple[str, ...]:
+    """Hashes of the configurations with which a running server needs no restart.
+
+    Changes of `appendonly` and of passwords need none, because a deploy makes them on the running server. So there is a
+    hash for both values of `appendonly`, without passwords. Guards of earlier deploys included the passwords, so there
+    are hashes with them, too.
+    """
+    bare = _LOGINS.sub("", content)
+    texts = [with_appendonly(text, value) for text in (bare, content) for value in ("yes", "no")]
+    return tuple(sha256_of(text) for text in (*texts, *(text.replace(f"{SWITCHING}\n", "") for text in texts)))
+
+
+def _deferred(blueprint: Blueprint, state: HostState) -> dict[str, str]:
+    """By instance that runs or has data: the `appendonly` value that fits the data, if `cluster.yml` has the other."""
+    contents = {f.path: f.content for f in blueprint.files}
+    found: dict[str, str] = {}
+    for instance in blueprint.instances:
+        wished = APPENDONLY.search(contents.get(instance.config, ""))
+        data = state.data_of(instance.name)
+        if wished is None or not (data.rdb or data.aof_manifest or is_running(instance, state, blueprint.manager)):
+            continue
+        written = dict(state.appendonly).get(instance.name)
+        needed = written if data.aof_manifest and written in ("yes", "no") else "yes" if data.aof_manifest else "no"
+        if needed != wished[2]:
+            found[instance.name] = needed
+    return found
+
+
+def _as_deferred(file: File, blueprint: Blueprint, deferred: dict[str, str]) -> File:
+    for instance in blueprint.instances:
+        if instance.config == file.path and instance.name in deferred:
+            return replace(file, content=with_appendonly(file.content, deferred[instance.name]))
+    return file

@@ -1,0 +1,86 @@
+"""How the running servers of a host were started, and the script that restarts some of them. Pure.
+
+`control.supervisor` uses this for `ports.Supervisor`.
+
+Before it restarts the servers, the script writes their final configuration. By then their `appendonly` has been
+switched, and with the old value in the file they would come up empty.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Sequence
+
+from shardwright.model.script_output import Output
+from shardwright.model.seat import Seat
+from shardwright.model.start_state import StartState
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
+from shardwright.platforms.hosts.changes import change_script
+from shardwright.platforms.hosts.changes.actions import RestartInstances
+from shardwright.platforms.hosts.changes.plan import Change, Stage, binary_changed, changes, config_changed
+from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
+from shardwright.platforms.hosts.state import host_questions
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.server.start_lines import start_lines
+
+SECONDS = RESTART_SECONDS + 60.0
+"""Limit for the whole script."""
+
+
+def start_states(blueprint: Blueprint, state: HostState) -> dict[Seat, StartState]:
+    """How each running process was started, according to the state of its host."""
+    running = (i for i in blueprint.instances if is_running(i, state, blueprint.manager))
+    return {instance.spoken_to: _start(instance, blueprint, state) for instance in running}
+
+
+def _start(instance: Instance, blueprint: Blueprint, state: HostState) -> StartState:
+    content = next((f.content for f in blueprint.files if f.path == instance.config), "")
+    return StartState(
+        pid=server_process(instance, state, blueprint.manager) or 0,
+        replaced=binary_changed(instance, blueprint, state),
+        rewritten=config_changed(instance, blueprint, state),
+        lines=start_lines(content),
+        named=frozenset(dict(state.named).get(instance.name, ())),
+        memory=state.available_kib * 1024,
+        coming=state.engine,
+    )
+
+
+def instances_at(blueprint: Blueprint, nodes: Collection[Seat]) -> tuple[Instance, ...]:
+    """The processes of the blueprint whose seats are in `nodes`."""
+    return tuple(instance for instance in blueprint.instances if instance.spoken_to in nodes)
+
+
+def restart_changes(blueprint: Blueprint, state: HostState, instances: Sequence[Instance]) -> tuple[Change, ...]:
+    """The changes that restart these instances: first their files, then the restart."""
+    configs = {instance.config for instance in instances}
+    files = changes(blueprint, state, settled=True).of(Stage.FILES)
+    ours = (change for change in files if isinstance(change.action, File) and change.action.path in configs)
+    names = ", ".join(instance.name for instance in instances)
+    return *ours, Change(Stage.SERVICES, f"restart {names}", RestartInstances(tuple(instances)))
+
+
+def restart_script(blueprint: Blueprint, state: HostState, found: Sequence[Change]) -> str:
+    """The script that makes the changes in `found`."""
+    return change_script.batch_script(found, blueprint, state.family, "", lock_wait=0)
+
+
+def last_line_script(instance: Instance) -> str:
+    """A script that prints the last line of the server's log."""
+    if instance.log:
+        return f"grep -v -e '^>>>' -e '^$' {shlex.quote(instance.log)} | tail -n 1"
+    return f"{host_questions.script_text('reason.sh')}\nreason {shlex.quote(instance.service)} | tail -n 1"
+
+
+def free_space_script(instance: Instance) -> str:
+    """A script that prints how many KiB are free on the disk with the server's data."""
+    return f"df -Pk {shlex.quote(instance.data)} | awk 'NR == 2 {{ print $4 }}'"
+
+
+def restart_failure(output: Output, found: Sequence[Change]) -> str:
+    """Why the script failed; empty if it succeeded."""
+    came = change_script.read_result(output.lines, found, output.ok, output.errors).failure
+    if came is None:
+        return ""
+    return f"[{came.code}] {came.seen}" + (f"; hint: {came.hint}" if came.hint else "")

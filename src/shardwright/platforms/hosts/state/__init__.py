@@ -1,0 +1,1 @@
+"""What a host has, and what is wrong with it. Pure."""

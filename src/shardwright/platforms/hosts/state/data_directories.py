@@ -1,0 +1,165 @@
+"""Checks that a server's data directory is its own before the server starts. Pure.
+
+A server loads the data in its directory and, when it stops, writes it back in its own format. So data that no server of
+this cluster has written is loaded only if you allow that hazard. The guard marks each directory before the first start
+of its server.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.plan import Hazard
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.model import HostState, ProcessState
+from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
+from shardwright.server.limits import COPY_FIRST
+
+DELETED = " (deleted)"
+"""What Linux appends to the path of a deleted file or directory that is still in use."""
+_SERVER = re.compile(r"(redis|valkey|keydb)-(server|check-rdb|check-aof)")
+
+
+def mark_of(blueprint: Blueprint, instance: Instance) -> str:
+    """The text with which the guard marks the instance's data directory."""
+    return f"shardwright {blueprint.cluster} {blueprint.host} {instance.endpoint.port}"
+
+
+def foreign_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
+    """A hazard for each data directory that has data but no mark, which the next start would load."""
+    for instance in _stopped(blueprint, state):
+        data = state.data_of(instance.name)
+        if data.mark or not data.held or instance.endpoint.port in state.adopted:
+            continue
+        by = f", written by {' '.join(data.writer)}" if all(data.writer) else ""
+        text = (
+            f"{instance.data} holds {', '.join(data.held)}{by}, and no server of {blueprint.cluster} has ever run there: "
+            f"{instance.name} would open that data and write over it; move it away, or keep a copy"
+        )
+        yield Hazard("opens-foreign-data", instance.name, text)
+
+
+def instances_with_data(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    """The servers that run or have saved data, except those of a restore that was interrupted."""
+    used = (i for i in blueprint.servers if state.data_of(i.name).held or is_running(i, state, blueprint.manager))
+    return tuple(i for i in used if i.name not in state.restoring)
+
+
+def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
+    """A hazard for each data directory that will move, or has moved, to a different NFS export."""
+    stopped = tuple(_stopped(blueprint, state))
+    for mount in blueprint.mounts:
+        here = [i.name for i in instances_on(mount, blueprint) if i in stopped]
+        if here and (before := other_export(mount, state)):
+            text = (
+                f"{mount.source} is to replace {before} on {mount.target}: {', '.join(here)} would start with the data "
+                "there; copy it first"
+            )
+            yield Hazard("adopts-mount", here[0], text)
+    for instance in stopped:
+        if found := dict(state.moved).get(instance.endpoint.port):
+            text = (
+                f"the data of {instance.name} was on {found[0]} and is on {found[1]} now: if it is an old copy, writes "
+                "are lost"
+            )
+            yield Hazard("adopts-mount", instance.name, text)
+
+
+def data_on_nfs(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
+    """A hazard for each NFS mount that will hold server data for the first time."""
+    first: dict[str, list[str]] = {}
+    new = [i for i in _stopped(blueprint, state) if i.endpoint.port not in state.adopted]
+    for mount in blueprint.mounts:
+        if mount.fstype.startswith("nfs") and (names := [i.name for i in instances_on(mount, blueprint) if i in new]):
+            first[mount.source] = names
+    for source, names in first.items():
+        text = (
+            f"{', '.join(names)} would keep data on {source}. When that file server does not answer, they stop in the "
+            "midst of a write, and replicas take over. If the export is replaced, they "
+            "refuse all writes until it is mounted again. Local disks have neither problem"
+        )
+        yield Hazard("keeps-data-on-nfs", names[0], text)
+
+
+def busy_mounts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """An error for each NFS mount that is to be replaced while servers use it."""
+    for mount in blueprint.mounts:
+        running = [i for i in instances_on(mount, blueprint) if is_running(i, state, blueprint.manager)]
+        if running and (before := other_export(mount, state)):
+            yield PlanError(
+                "mount-in-use",
+                f"{who}: {', '.join(i.name for i in running)} use {before} on {mount.target}, and cluster.yml now wants "
+                f"{mount.source}",
+                hint=f"stop the servers of this host alone ({', '.join(i.service for i in running)}), copy the data to "
+                f"{mount.source}, and deploy with --data allow=adopts-mount; or put the old export back",
+            )
+
+
+def marked_for_others(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """An error for each directory that the guard has marked for another server.
+
+    A server that runs is no exception: after its host was renamed, the guard would refuse its next start.
+    """
+    for instance in blueprint.servers:
+        found, wanted = state.data_of(instance.name).mark, mark_of(blueprint, instance)
+        if found and found != wanted:
+            yield PlanError(
+                "data-dir-of-another",
+                f"{who}: {instance.data} is marked '{found}', wanted '{wanted}'",
+                hint="mount the right file system there, or put name, host and port back in cluster.yml; each server "
+                "needs a directory of its own",
+            )
+
+
+def other_servers(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Instance, ProcessState]]:
+    """Server processes that use the data directory of one of our instances but are not that instance."""
+    for instance in blueprint.servers:
+        real, ours = state.data_of(instance.name).real, server_process(instance, state, blueprint.manager)
+        for process in state.processes:
+            program = process.binary.removesuffix(DELETED).rsplit("/", 1)[-1]
+            if real and process.directory == real and process.pid != ours and _SERVER.match(program):
+                yield instance, process
+
+
+def shared_directories(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """An error for each data directory that another server uses, too: both would write the same files."""
+    for instance, process in other_servers(blueprint, state):
+        yield PlanError(
+            "data-dir-shared",
+            f"{who}: pid {process.pid} ({process.program}) works in {instance.data}, the data directory of {instance.name}: "
+            "both would write the same files",
+            hint=stop_hint(process),
+        )
+
+
+def deleted_directory(who: str, instance: Instance, process: ProcessState) -> PlanError:
+    """The error for a server whose data directory was deleted. If it stopped now, its keys would be lost."""
+    return PlanError(
+        "data-directory-deleted",
+        f"{who}: the server on the port of {instance.name} (pid {process.pid}) runs, but its data directory "
+        f"{process.directory.removesuffix(DELETED)} was deleted: it will exit at its next write there",
+        hint=f"{COPY_FIRST}  then end it (kill -9 {process.pid}) and run the same command again",
+    )
+
+
+def servers_without_directory(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Instance, ProcessState]]:
+    """Servers on our instances' ports that no service manager knows, and whose working directory was deleted."""
+    for instance in blueprint.servers:
+        if server_process(instance, state, blueprint.manager) is not None:
+            continue
+        holders = {pid for port in instance.client_ports for pid in state.holders(port)}
+        for process in state.processes:
+            if process.pid in holders and process.directory.endswith(DELETED) and process.version:
+                yield instance, process
+
+
+def stop_hint(process: ProcessState) -> str:
+    """How to stop such a server without a snapshot, which would replace the data."""
+    return f"find its port (ss -ltnp | grep pid={process.pid},) and end it without saving: redis-cli -p PORT SHUTDOWN NOSAVE"
+
+
+def _stopped(blueprint: Blueprint, state: HostState) -> Iterator[Instance]:
+    return (i for i in blueprint.servers if not is_running(i, state, blueprint.manager))

@@ -1,0 +1,194 @@
+"""The differences on one host, as rows for the drift report. Pure.
+
+`changes` decides what differs, so the report always agrees with what a deploy would change. Two comparisons are made
+elsewhere: the lines of configuration files (`server.config_lines`), because that needs the text of the files, and
+whether a server needs a restart (`modes.settings.restart_needs`), because only the running server can tell.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.option_words import INVENTORY
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, File, KernelSetting, Mount
+from shardwright.platforms.hosts.changes.actions import (
+    CreateUser,
+    EnableInstances,
+    InstallBundle,
+    InstallPackages,
+    MaskUnit,
+    ReloadManager,
+    RestartInstances,
+    StartInstances,
+)
+from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
+from shardwright.platforms.hosts.state.data_directories import other_servers, stop_hint
+from shardwright.platforms.hosts.state.kernel_settings import meets
+from shardwright.platforms.hosts.state.model import HostState, PathState
+
+_DEPLOY = f"a deploy corrects it: pyinfra -y {INVENTORY} deploy/cluster.py"
+
+
+def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
+    """All differences on the host, except the lines in the servers' configuration files."""
+    found = changes(blueprint, state)
+    return (
+        *(row for change in found.changes for row in _of(change, blueprint, state)),
+        *_unchangeable_kernel(blueprint, state, found),
+        *_kernel_at_boot(blueprint, state),
+        *_overridden(blueprint, state),
+        *_shared(blueprint, state),
+    )
+
+
+def edited_configs(blueprint: Blueprint, state: HostState) -> dict[str, File]:
+    """The configuration files that exist with a different text, by path, with the text that they should have."""
+    configs = {i.config for i in blueprint.servers}
+    actions = [c.action for c in changes(blueprint, state).changes]
+    files = [a for a in actions if isinstance(a, File) and a.path in configs]
+    return {f.path: f for f in files if state.path(f.path).kind == "file"}
+
+
+def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
+    host, action = blueprint.host, change.action
+    match action:
+        case StartInstances() | RestartInstances() | EnableInstances() | MaskUnit() | ReloadManager():
+            yield from _services(action, host, state)
+        case File():
+            yield from _file(action, blueprint, state.path(action.path))
+        case Directory():
+            found = _found(action, state.path(action.path))
+            yield _drift("drift-file", Truth.FILE, host, action.path, _mode(action), found)
+        case KernelSetting():
+            now = dict(state.kernel)[action.path].value
+            yield _drift("drift-kernel", Truth.KERNEL, host, action.name, action.value, now)
+        case InstallPackages() | InstallBundle():
+            wanted = f"{blueprint.engine.product} {blueprint.engine.versions}"
+            yield _drift("drift-engine", Truth.ENGINE, host, blueprint.engine.server, wanted, state.engine or "absent")
+        case Mount():
+            text = f"{action.source} {action.fstype} {action.options}"
+            now_at = dict(state.mounted).get(action.target) or dict(state.fstab).get(action.target)
+            found = f"{now_at.source} {now_at.fstype} {now_at.options}" if now_at else "not mounted"
+            yield _drift("drift-mount", Truth.FILE, host, action.target, text, found)
+        case CreateUser():
+            wanted = "a system user with its group"
+            yield _drift("drift-user", Truth.FILE, host, f"user {action.name}", wanted, "absent")
+        case _:
+            yield _drift("drift-file", Truth.FILE, host, change.text, "done", "not done")
+
+
+def _services(
+    action: StartInstances | RestartInstances | EnableInstances | MaskUnit | ReloadManager, host: str, state: HostState
+) -> Iterator[Drift]:
+    match action:
+        case StartInstances():
+            for one in action.instances:
+                word = state.unit(one.service).active or "not running"
+                yield _drift("drift-service", Truth.SERVICE, one.name, one.service, "running", word)
+        case RestartInstances():
+            for one in action.instances:
+                yield _drift(
+                    "drift-service", Truth.SERVICE, one.name, one.service, "the current file", "an earlier one"
+                )
+        case EnableInstances():
+            for one in action.instances:
+                word = state.unit(one.service).enabled or "not enabled"
+                yield _drift("drift-service-boot", Truth.SERVICE, one.name, one.service, "started at boot", word)
+        case MaskUnit():
+            word = state.unit(action.unit).load or "unknown"
+            yield _drift("drift-service-other", Truth.SERVICE, host, action.unit, "masked", word)
+        case ReloadManager():
+            wanted, found = "the current unit files", "older than the unit files"
+            yield _drift("drift-service-stale", Truth.SERVICE, host, "systemd", wanted, found)
+
+
+def _file(file: File, blueprint: Blueprint, now: PathState) -> Iterator[Drift]:
+    """The row for one file. A server's configuration with different text gets none: its lines are compared instead."""
+    if (
+        now.kind == "file"
+        and any(i.config == file.path for i in blueprint.servers)
+        and _mode(file) == _found(file, now)
+    ):
+        return
+    wanted = _mode(file) if now.kind == "file" and _mode(file) != _found(file, now) else "as rendered"
+    found = _found(file, now) if wanted != "as rendered" else "absent" if now.kind == "absent" else "another text"
+    yield _drift("drift-file", Truth.FILE, blueprint.host, file.path, wanted, found)
+
+
+def _mode(wanted: File | Directory) -> str:
+    owner = f" {wanted.owner}:{wanted.group}" if wanted.owner or wanted.group else ""
+    return f"mode {wanted.mode.lstrip('0')}{owner}"
+
+
+def _found(wanted: File | Directory, now: PathState) -> str:
+    """Mode and owner of the existing path, in the form of `_mode`. Skips an owner that the blueprint doesn't set."""
+    if now.kind == "absent":
+        return "absent"
+    owner = f" {now.owner if wanted.owner else ''}:{now.group if wanted.group else ''}"
+    return f"mode {now.mode.lstrip('0')}{owner if wanted.owner or wanted.group else ''}"
+
+
+def _unchangeable_kernel(blueprint: Blueprint, state: HostState, found: HostChanges) -> Iterator[Drift]:
+    """Kernel settings that differ and that a deploy can't change on this host."""
+    kernel = dict(state.kernel)
+    refused = [text for code, text in found.warnings if code == "kernel-setting-refused"]
+    for setting in blueprint.kernel:
+        text = next((text for text in refused if text.startswith(f"{setting.name} is ")), None)
+        if text is not None:
+            now = kernel[setting.path].value
+            hint = f"on the machine itself, as root: echo {setting.value} > {setting.path}"
+            yield Drift(
+                "drift-kernel", Truth.KERNEL, blueprint.host, setting.name, setting.value, now, Fix.PERSON, hint
+            )
+
+
+def _kernel_at_boot(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
+    """Kernel settings that are correct now, but that a file of somebody else changes at the next boot."""
+    ours = {file.path for file in blueprint.files}
+    boot = {path: (value, file) for path, value, file in state.boot}
+    for setting in blueprint.kernel:
+        value, file = boot.get(setting.path, ("", ""))
+        if file and file not in ours and not meets(setting, value):
+            name, hint = (
+                f"{setting.name} at boot",
+                f"remove {setting.name} from {file}: it overrides shardwright's file",
+            )
+            found = f"{value}, by {file}"
+            yield Drift("drift-kernel", Truth.KERNEL, blueprint.host, name, setting.value, found, Fix.PERSON, hint)
+
+
+def _overridden(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
+    """Services for which systemd loads other files besides our unit.
+
+    Drop-ins that apply to all services of the host are not reported.
+    """
+    ours = {file.path for file in blueprint.files}
+    for instance in blueprint.instances:
+        others = [f for f in state.unit(instance.service).files if f not in ours and "/shardwright-" in f]
+        if others:
+            hint = f"see what is in force: systemctl cat {instance.service}; remove the file, then: systemctl daemon-reload"
+            found = f"also {', '.join(others)}"
+            yield Drift(
+                "drift-service-override",
+                Truth.SERVICE,
+                instance.name,
+                instance.service,
+                "the unit of the deploy alone",
+                found,
+                Fix.PERSON,
+                hint,
+            )
+
+
+def _shared(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
+    """Data directories that another server uses, too."""
+    for instance, process in other_servers(blueprint, state):
+        found, wanted = f"also pid {process.pid} ({process.program})", "one server"
+        hint = stop_hint(process)
+        name = instance.data
+        yield Drift("data-dir-shared", Truth.SERVICE, instance.name, name, wanted, found, Fix.PERSON, hint)
+
+
+def _drift(code: str, truth: Truth, subject: str, name: str, wanted: str, found: str) -> Drift:
+    return Drift(code, truth, subject, name, wanted, found, Fix.DEPLOY, _DEPLOY)

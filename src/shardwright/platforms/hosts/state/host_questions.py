@@ -1,0 +1,96 @@
+"""The script that inspects a host: the paths, services and ports of its blueprint, in front of `gather.sh`. Pure text.
+
+While the service manager is unknown, a host has several blueprints, and the script asks for the paths of all of them.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+from functools import cache
+from importlib.resources import files
+
+from shardwright.engines import Version, VersionRange
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
+
+REDIS_DEFAULT_PORT = 6379
+OPENSSL = "/usr/bin/openssl"
+"""The scripts on hosts use it to talk to servers with TLS."""
+
+
+@cache
+def script_text(name: str) -> str:
+    """The text of one of the scripts in `scripts/`, which run on hosts."""
+    return files("shardwright.platforms.hosts").joinpath("scripts", name).read_text(encoding="utf-8")
+
+
+def look_script(blueprints: Iterable[Blueprint]) -> str:
+    """A script that inspects the host. `parse_host_state.parse` reads its output."""
+    asked = _questions(tuple(blueprints))
+    settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
+    gather = shlex.quote("".join(map(script_text, ("reason.sh", "versions.sh", "gather.sh"))))
+    return f'{settings}\nSELF={gather}; export SELF\nsh -c "$SELF" gather main\n'
+
+
+def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
+    first = blueprints[0]
+    source = first.engine.source
+    packages = [name for _, names in source.packages for name in names] if isinstance(source, PackageSource) else []
+    every = [i for b in blueprints for i in (*b.instances, *b.sidecars)]
+    units = [u for u in first.engine.masked_units if u.endswith(".service")] + [i.service for i in every]
+    ports = {port for i in every for port in i.ports} | {REDIS_DEFAULT_PORT}
+    data = [disk_place(first, i) for i in every]
+    places = [d.path for b in blueprints for d in b.directories] + [f.path for b in blueprints for f in b.files]
+    places += [*first.programs, first.certificate, *([OPENSSL] if first.encrypted else [])]
+    return {
+        "SW_CLUSTER": first.cluster,
+        "SW_PACKAGES": _lines(packages),
+        "SW_DEBS": " ".join(dict(source.packages).get("debian", ())) if isinstance(source, PackageSource) else "",
+        "SW_SUITE": (source.suite or "") if isinstance(source, PackageSource) else "",
+        "SW_BOUNDS": dpkg_bounds(first.engine.versions),
+        "SW_SERVER": first.engine.server,
+        "SW_BUNDLE_CURRENT": source.current if isinstance(source, BundleSource) else "",
+        "SW_USER": next((b.user.name for b in blueprints if b.user), ""),
+        "SW_PATHS": _lines(places),
+        "SW_INSTANCES": _lines(map(_instance, every)),
+        "SW_GUARD": first.guard,
+        "SW_NODES": " ".join(str(i.endpoint.port) for i in first.instances),
+        "SW_UNITS": " ".join(dict.fromkeys(units)),
+        "SW_PORTS": " ".join(f"{port:04X}" for port in sorted(ports)),
+        "SW_CA": first.ca,
+        "SW_KERNEL": _lines(k.path for b in blueprints for k in b.kernel),
+        "SW_MOUNTS": _lines(m.target for m in first.mounts),
+        "SW_DISKS": _lines([*data, *(parent(i.config) for i in every), parent(first.guard)]),
+    }
+
+
+def _instance(instance: Instance) -> str:
+    return "|".join((instance.name, instance.config, instance.data, instance.started, instance.pidfile))
+
+
+def dpkg_bounds(versions: str) -> str:
+    """A version range as words for `dpkg --compare-versions`: ``ge 7.0.0 lt 7.1.0``."""
+    wanted = VersionRange.parse(versions)
+    upper = f" lt {_plain(wanted.high)}" if wanted.high is not None else ""
+    return f"ge {_plain(wanted.low)}{upper}"
+
+
+def _plain(version: Version) -> str:
+    return f"{version.major}.{version.minor}.{version.patch}"
+
+
+def disk_place(blueprint: Blueprint, instance: Instance) -> str:
+    """The path to ask for the file system of an instance's data.
+
+    This is the parent directory, which all instances share, unless the data directory itself is a mount.
+    """
+    return instance.data if instance.data in {m.target for m in blueprint.mounts} else parent(instance.data)
+
+
+def parent(path: str) -> str:
+    """The parent directory of `path`."""
+    return path.rsplit("/", 1)[0]
+
+
+def _lines(words: Iterable[str]) -> str:
+    return "\n".join(dict.fromkeys(words))

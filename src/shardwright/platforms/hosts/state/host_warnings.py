@@ -1,0 +1,167 @@
+"""Warnings about a host that stop no deploy, from its state. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from shardwright.engines.product import USUAL_CLIENTS
+from shardwright.engines.values import bytes_of
+from shardwright.model.wording import count
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.host_questions import disk_place
+from shardwright.platforms.hosts.state.model import DiskState, HostState
+from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
+from shardwright.server.logins import masked
+from shardwright.spec.memory_room import fitting_maxmemory
+from shardwright.spec.model import ClusterSpec, ServiceManager
+
+SKEW_SECONDS = 1.0
+SERVER_FILES = 32
+"""Files that a server opens in addition to its client connections."""
+
+
+def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> tuple[tuple[str, str], ...]:
+    """(code, text) of each warning.
+
+    They are about too little memory or disk space for the settings, parts of the host that could not be inspected,
+    failed servers, and servers that no deploy manages.
+    """
+    found = []
+    if text := unnamed_warning(blueprint, state):
+        found.append(("servers-unnamed", text))
+    if state.silent:
+        found.append(("look-incomplete", f"could not see: {', '.join(state.silent)}"))
+    if not spec.setting("maxclients", "") and (short := file_limit_warning(spec, blueprint, state)):
+        found.append(("open-files-low", short))
+    found += _memory(spec, blueprint, state)
+    if text := _outgoing(blueprint, state):
+        found.append(("ports-outgoing", text))
+    for text in _killed(blueprint, state):
+        found.append(("oom-killed", text))
+    for instance in blueprint.instances:
+        if words := state.unit(instance.service).words:
+            said = masked(words, spec.security)
+            found.append(
+                (
+                    "server-failed",
+                    f"{instance.name} was not running when the run began; the last line of its log: {said}",
+                )
+            )
+    limit, kept = _memory_limit(spec), spec.persistence.aof or spec.persistence.save
+    for point, (disk, sharing) in _data_disks(blueprint, state).items():
+        if limit and kept and disk.total * 1024 < 2 * limit * sharing:
+            text = (
+                f"{point} has {disk.total >> 10} MiB; {sharing} x maxmemory {limit >> 20} MiB needs twice that to save"
+            )
+            found.append(("disk-small", text))
+    return tuple(found)
+
+
+def _memory(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
+    """(code, text) if the servers may use more memory than the host has."""
+    limit, servers = _memory_limit(spec), len(blueprint.instances)
+    saves = bool(spec.persistence.aof or spec.persistence.save)
+    fitting = fitting_maxmemory(state.memory_kib * 1024, servers, saves=saves)
+    if fitting and not spec.setting("maxmemory", ""):
+        text = (
+            f"cluster.yml sets no maxmemory, so {servers} server{'s' if servers > 1 else ''} may take all memory of the "
+            f"host, and the kernel would kill one; with room for saves and buffers, settings: {{maxmemory: {fitting}}} fits"
+        )
+        yield "maxmemory-missing", text
+    if limit and state.memory_kib and limit * servers > state.memory_kib * 1024:
+        text = f"{servers} x maxmemory {limit >> 20} MiB is more than the host's memory, {state.memory_kib >> 10} MiB"
+        yield "memory-small", text + (f"; {fitting} fits" if fitting else "")
+
+
+def _outgoing(blueprint: Blueprint, state: HostState) -> str:
+    """A warning if the kernel may use ports of the servers for outgoing connections; else empty."""
+    ports = [str(p) for p in sorted(p for i in blueprint.instances for p in i.ports) if state.lends(p)]
+    if not ports:
+        return ""
+    first, last = state.outgoing
+    kept = [f"{a}-{b}" for a, b in state.reserved]
+    return (
+        f"the kernel gives the ports from {first} to {last} to outgoing connections, and a server can't start while one has "
+        "its port; choose lower ports or another bus_offset before the first deploy, or reserve the ports on the host: "
+        f"sysctl -w net.ipv4.ip_local_reserved_ports={','.join(kept + ports)}"
+    )
+
+
+def _memory_limit(spec: ClusterSpec) -> int:
+    """`maxmemory` from the spec in bytes; 0 if it sets none."""
+    return bytes_of(spec.setting("maxmemory", "0")) or 0
+
+
+def _killed(blueprint: Blueprint, state: HostState) -> Iterator[str]:
+    """A text for each server that the kernel has killed, or has probably killed, for lack of memory."""
+    for instance in blueprint.instances:
+        unit = state.unit(instance.service)
+        if unit.result == "oom-kill":
+            how = "was killed because the host ran out of memory, says its service manager"
+        elif not state.oom_kills:
+            continue
+        elif unit.restarts:
+            how = f"died, and its service manager restarted it ({unit.restarts} times)"
+        elif _died(blueprint, instance, state):
+            how = "was not running, and had not stopped normally"
+        else:
+            continue
+        if unit.result != "oom-kill":
+            killed = count(state.oom_kills, "process", "processes")
+            how += f". The host has killed {killed} for lack of memory since it booted. "
+            how += "If journalctl -k -g oom-kill names this one"
+        yield (
+            f"{instance.name} {how}: lower maxmemory, since saving and copying need memory beside it, have fewer servers "
+            "there, or add memory"
+        )
+
+
+def _died(blueprint: Blueprint, instance: Instance, state: HostState) -> bool:
+    """Whether a stopped server was killed: a server that stops normally removes its pidfile."""
+    if state.unit(instance.service).result == "signal":
+        return True
+    left = blueprint.manager is ServiceManager.DIRECT and instance.name in dict(state.pidfiles)
+    return left and not is_running(instance, state, blueprint.manager)
+
+
+def file_limit_warning(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> str:
+    """A warning if the limit on open files leaves servers fewer clients than `maxclients`; else empty.
+
+    This affects only servers that we start ourselves without root: for others, the service manager raises the limit.
+    """
+    wanted = int(spec.setting("maxclients", str(USUAL_CLIENTS)))
+    ours = blueprint.manager is ServiceManager.DIRECT and state.uid != 0
+    if not ours or not state.files or state.files >= wanted + SERVER_FILES:
+        return ""
+    return (
+        f"a process may open {state.files:,} files (ulimit -Hn); maxclients {wanted:,} needs "
+        f"{wanted + SERVER_FILES:,}, so servers would accept {max(1, state.files - SERVER_FILES):,} clients"
+    )
+
+
+def _data_disks(blueprint: Blueprint, state: HostState) -> dict[str, tuple[DiskState, int]]:
+    """By mount point: the file system, and how many data directories it has."""
+    disks = dict(state.disks)
+    found: dict[str, tuple[DiskState, int]] = {}
+    for instance in blueprint.instances:
+        disk = disks.get(disk_place(blueprint, instance))
+        if disk is not None:
+            found[disk.point] = (disk, found.get(disk.point, (disk, 0))[1] + 1)
+    return found
+
+
+def clock_skew(clocks: dict[str, tuple[float, float]]) -> str:
+    """Names the two hosts whose clocks differ most; empty unless they certainly differ by more than a second.
+
+    Args:
+        clocks: by host, its clock minus ours and the possible error, both in seconds. The error grows with the time
+            that it took to ask the host.
+    """
+    if len(clocks) < 2:
+        return ""
+    slow = min(clocks, key=lambda h: sum(clocks[h]))
+    fast = max(clocks, key=lambda h: clocks[h][0] - clocks[h][1])
+    surely = (clocks[fast][0] - clocks[fast][1]) - sum(clocks[slow])
+    apart = clocks[fast][0] - clocks[slow][0]
+    return f"the clock of {fast} is {apart:.1f} s ahead of that of {slow}" if surely > SKEW_SECONDS else ""

@@ -1,0 +1,215 @@
+"""`parse`: turns the output of `gather.sh` into a `HostState`. Pure.
+
+Parsing never fails. Unreadable lines are ignored, and parts that failed on the host are listed in `silent`, because an
+incomplete state with known gaps is more useful than an exception.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from ipaddress import ip_address
+
+from shardwright.platforms.hosts.state.model import (
+    DataState,
+    DiskState,
+    HostState,
+    KernelState,
+    MountState,
+    NodesState,
+    PathState,
+    ProcessState,
+    UnitState,
+)
+
+
+def parse(lines: Iterable[str]) -> HostState:
+    """The state that the output of `gather.sh` describes. Never raises; ignores what it can't read."""
+    return _Reader(lines).state()
+
+
+def _number(text: str, default: int = 0) -> int:
+    return int(text) if text.isascii() and text.isdigit() else default
+
+
+def _size(text: str) -> int | None:
+    return int(text) if text.isascii() and text.isdigit() else None
+
+
+def _ranges(text: str) -> Iterator[tuple[str, str, str]]:
+    return (part.partition("-") for part in text.split(",") if part)
+
+
+def _address(digits: str) -> str:
+    """An address from /proc/net, which has 32-bit words with the bytes in reverse order; empty if it is invalid."""
+    try:
+        words = [bytes.fromhex(digits[at : at + 8])[::-1] for at in range(0, len(digits), 8)]
+        return str(ip_address(b"".join(words)))
+    except ValueError:
+        return ""
+
+
+class _Reader:
+    """The lines of the output by their first field. Missing fields at the end of a line read as empty."""
+
+    def __init__(self, lines: Iterable[str]) -> None:
+        self.rows: dict[str, list[list[str]]] = {}
+        for line in lines:
+            key, *fields = line.rstrip("\r\n").split("\t")
+            self.rows.setdefault(key, []).append(fields + [""] * 9)
+
+    def all(self, key: str) -> list[list[str]]:
+        return self.rows.get(key, [])
+
+    def one(self, key: str) -> list[str]:
+        return self.all(key)[-1] if self.all(key) else [""] * 9
+
+    def state(self) -> HostState:
+        """The complete state of the host."""
+        sockets = self._sockets()
+        return replace(
+            self._machine(),
+            paths=self._paths(),
+            data=self._data(),
+            nodes=tuple((_number(r[0]), NodesState(r[1], r[3], r[4], r[5] == "same")) for r in self.all("nodes")),
+            moved=tuple((_number(r[0]), (r[1], r[2])) for r in self.all("moved")),
+            appendonly=tuple((r[0], r[1].strip("\"'")) for r in self.all("appendonly") if r[1]),
+            trust=next(((r[0].replace("|", "\n"), r[1].replace("|", "\n")) for r in self.all("trust")), ("", "")),
+            clients=tuple((r[0], (int(r[1]), int(r[2]))) for r in self.all("clients")),
+            stale=tuple(r[0] for r in self.all("stale")),
+            restoring=tuple(r[0] for r in self.all("restoring")),
+            adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),
+            sidecars=tuple((_number(r[0]), r[1]) for r in self.all("sidecar")),
+            pidfiles=tuple((r[0], _number(r[1])) for r in self.all("pidfile")),
+            unmarked=tuple(r[0] for r in self.all("unmarked")),
+            units=self._units(),
+            processes=self._processes(),
+            listeners=tuple(sorted({held for held, _ in sockets}, key=lambda held: (held[0], held[1] or 0))),
+            addresses=tuple(sorted({(held, a) for held, a in sockets if a}, key=str)),
+            started=tuple((r[0], r[1]) for r in self.all("started")),
+            layout=tuple((r[0], r[1], r[2]) for r in self.all("layout")),
+            named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),
+            kernel=tuple(
+                (r[0], KernelState(" ".join(r[2].split()), r[1] == "writable"))
+                for r in self.all("kernel")
+                if r[1] != "absent"
+            ),
+            boot=tuple((r[0], " ".join(r[1].split()), r[2]) for r in self.all("boot")),
+            mounted=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("mounted")),
+            fstab=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("fstab")),
+            disks=self._disks(),
+            complete=bool(self.all("end")),
+        )
+
+    def _machine(self) -> HostState:
+        system, uid, outgoing = self.one("os"), self.one("uid"), self.one("outgoing")
+        return HostState(
+            uid=_number(uid[0], -1),
+            uid_name=uid[1],
+            sudo_refusal=self.one("sudo-refused")[0],
+            os_id=system[0],
+            os_like=system[1],
+            os_name=system[2],
+            init=self.one("init")[0] or "none",
+            epoch=_number(self.one("epoch")[0]) + _number(self.one("epoch")[1]) / 1e9,
+            memory_kib=_number(self.one("memory")[0]),
+            available_kib=_number(self.one("available")[0]),
+            oom_kills=_number(self.one("oom-kills")[0]),
+            files=_number(self.one("files")[0]),
+            outgoing=(_number(outgoing[0]), _number(outgoing[1])),
+            reserved=tuple((_number(a), _number(b or a)) for a, _, b in _ranges(outgoing[2])),
+            own=self._own(),
+            policy_leftover=bool(self.all("policy-leftover")),
+            drill=self.one("drill")[0],
+            packages=tuple((r[0], r[1]) for r in self.all("package")),
+            held=tuple(r[0] for r in self.all("held")),
+            pinned=tuple(f"{r[0]} {r[1]}" for r in self.all("pinned")),
+            coming=self.one("coming")[0],
+            upgrades=tuple((r[0], r[1], r[2]) for r in self.all("upgrade")),
+            engine=self.one("engine")[0],
+            server=self.one("engine")[1],
+            bundle_current=self.one("bundle-current")[0] if self.all("bundle-current") else None,
+            user=bool(self.all("user")),
+            user_comment=self.one("user")[1],
+            group=bool(self.all("group")),
+            silent=tuple(f"{r[0]} ({'late' if r[1] in ('124', '137') else r[1]})" for r in self.all("silent")),
+        )
+
+    def _own(self) -> tuple[str, ...]:
+        """The host's own addresses. IPv6 addresses arrive as 32 hexadecimal digits, from /proc/net/if_inet6."""
+        said = [r[0] for r in self.all("address")]
+        found = []
+        for text in said:
+            try:
+                found.append(str(ip_address(bytes.fromhex(text) if len(text) == 32 else text)))
+            except ValueError:
+                continue
+        return tuple(dict.fromkeys(found))
+
+    def _paths(self) -> tuple[tuple[str, PathState], ...]:
+        sums = {r[1]: r[0] for r in self.all("sum")}
+        kinds = {
+            "regular file": "file",
+            "regular empty file": "file",
+            "directory": "directory",
+            "symbolic link": "link",
+        }
+        return tuple(
+            (r[0], PathState(kinds.get(r[1], "other"), r[2], r[3], r[4], sums.get(r[0], ""))) for r in self.all("path")
+        )
+
+    def _data(self) -> tuple[tuple[str, DataState], ...]:
+        sizes = {(r[0], r[1].rsplit("/", 1)[-1]): _size(r[2]) for r in self.all("size")}
+        listed = {r[0] for r in self.all("manifest")}
+        marks, fronts = ({r[0]: r[1] for r in self.all(key)} for key in ("mark", "written"))
+
+        def one(name: str, real: str) -> DataState:
+            rdb, nodes, aof = (sizes.get((name, file)) for file in ("dump.rdb", "nodes.conf", "appendonly.aof"))
+            return DataState(rdb, name in listed, nodes, real, aof, marks.get(name, ""), fronts.get(name, ""))
+
+        return tuple((r[0], one(r[0], r[1])) for r in self.all("data"))
+
+    def _units(self) -> tuple[tuple[str, UnitState], ...]:
+        blocks: dict[str, dict[str, str]] = {}
+        for row in self.all("unit"):
+            name, _, value = row[1].partition("=")
+            blocks.setdefault(row[0], {})[name] = value
+        found = {
+            unit: UnitState(
+                load=block.get("LoadState", ""),
+                active=block.get("ActiveState", ""),
+                enabled=block.get("UnitFileState", ""),
+                pid=_number(block.get("MainPID", "")),
+                restarts=_number(block.get("NRestarts", "")),
+                needs_reload=block.get("NeedDaemonReload", "") == "yes",
+                result=block.get("Result", ""),
+                words=block.get("Words", "").strip(),
+                files=tuple(f"{block.get('FragmentPath', '')} {block.get('DropInPaths', '')}".split()),
+            )
+            for unit, block in blocks.items()
+        }
+        for row in self.all("openrc"):
+            found[row[0]] = UnitState(load="loaded", active="active" if row[1] == "started" else "inactive")
+        return tuple(found.items())
+
+    def _processes(self) -> tuple[ProcessState, ...]:
+        return tuple(ProcessState(_number(r[0]), *r[1:6]) for r in self.all("process"))
+
+    def _sockets(self) -> list[tuple[tuple[int, int | None], str]]:
+        """((port, process ID), address) of each listening socket, once for each process that has it open."""
+        owners: dict[str, list[int]] = {}
+        for row in self.all("socket"):
+            owners.setdefault(row[0], []).append(_number(row[1]))
+        found: list[tuple[tuple[int, int | None], str]] = []
+        for row in self.all("listen"):
+            try:
+                port = int(row[0], 16)
+            except ValueError:
+                continue
+            pids: list[int | None] = [*owners.get(row[1], [])]
+            found += [((port, pid), _address(row[2])) for pid in pids or [None]]
+        return found
+
+    def _disks(self) -> tuple[tuple[str, DiskState], ...]:
+        rows = self.all("disk")
+        return tuple((r[0], DiskState(_number(r[1]), _number(r[2]), r[3], "ro" in r[4].split(","))) for r in rows)

@@ -1,0 +1,312 @@
+"""Checks that must stop a run before it changes anything, based on the state of one host. Pure.
+
+The most basic problems come first, such as missing root access.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import ip_address
+
+from shardwright.errors import ObservationError, PlanError, ShardwrightError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
+from shardwright.platforms.hosts.blueprint.sidecars import program_refusals
+from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
+from shardwright.platforms.hosts.script_errors import subject, sudo_rule
+from shardwright.platforms.hosts.state.data_directories import (
+    busy_mounts,
+    deleted_directory,
+    mark_of,
+    marked_for_others,
+    servers_without_directory,
+    shared_directories,
+)
+from shardwright.platforms.hosts.state.host_questions import OPENSSL, parent
+from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, refused_changes
+from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
+from shardwright.server.restore_access import is_restoring
+from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
+
+LEAST_FREE_KIB = 64 * 1024
+NEEDED = ("paths", "instances", "mounts", "disks")
+"""Parts of `gather.sh` that show what is on the host's file systems. If one is missing, nothing may be changed."""
+
+
+def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: HostState) -> tuple[ShardwrightError, ...]:
+    """The errors that forbid any change on this host; empty if there are none."""
+    who = subject(host)
+    if error := blind_spot(host, blueprint, state):
+        return (error,)
+    if stale := tuple(stale_errors(who, blueprint, state)):
+        return stale
+    if state.drill:
+        return (_drilled(who, state),)
+    if state.restoring and not is_restoring(spec.security):
+        return (_half_restored(who, spec.name, state),)
+    found = [
+        *_system(who, blueprint, state),
+        *_openssl(who, blueprint, state),
+        *program_refusals(who, blueprint, state),
+        *_address(who, blueprint, state),
+        *_files(who, spec, blueprint, state),
+        *_paths(who, blueprint, state),
+        *_backups(who, spec, blueprint, state),
+        *_ports(who, blueprint, state),
+        *busy_mounts(who, blueprint, state),
+        *marked_for_others(who, blueprint, state),
+        *shared_directories(who, blueprint, state),
+    ]
+    return (*found, *refused_changes(who, blueprint, state), *_services(who, blueprint, state))
+
+
+def blind_spot(host: HostSpec, blueprint: Blueprint, state: HostState) -> ShardwrightError | None:
+    """The error if the inspection may have missed data on the host; None if it was complete."""
+    who = subject(host)
+    if not state.complete:
+        return _unseen(who, state)
+    needs_root = blueprint.user is not None
+    if needs_root and state.uid != 0:
+        return no_root(host, state)
+    if blind := [part for part in state.silent if part.partition(" ")[0] in NEEDED]:
+        return _hanging(who, blueprint, blind)
+    return None
+
+
+def _unseen(who: str, state: HostState) -> ShardwrightError:
+    parts = ", ".join(state.silent) or "everything"
+    text = f"{who}: the host could not be checked (late or failed: {parts})"
+    return ObservationError("look-failed", text, hint="log in there and check that sh works and that df responds")
+
+
+def _hanging(who: str, blueprint: Blueprint, blind: list[str]) -> ShardwrightError:
+    """The error for a file system that doesn't respond. A deploy would otherwise assume that it has no data."""
+    places = ", ".join(dict.fromkeys(parent(i.data) for i in blueprint.instances))
+    return ObservationError(
+        "storage-silent",
+        f"{who}: a file system does not answer (not seen: {', '.join(blind)}), probably the one of {places}",
+        hint=f"find out which one hangs: timeout 5 df {places}; repair its file server, or: umount -l; then run again",
+    )
+
+
+def _files(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """An error if the limit on open files is too low for `maxclients` in `cluster.yml`.
+
+    If `cluster.yml` doesn't set `maxclients`, this is only a warning.
+    """
+    if spec.setting("maxclients", "") and (short := file_limit_warning(spec, blueprint, state)):
+        yield PlanError(
+            "open-files-low",
+            f"{who}: {short}",
+            hint="raise the hard limit of the deploying user (limits.conf; container: --ulimit nofile), or lower maxclients",
+        )
+
+
+def _drilled(who: str, state: HostState) -> ShardwrightError:
+    return PlanError(
+        "drill-left",
+        f"{who}: a drill has disconnected it and has not repaired "
+        f"it yet ({state.drill}): it is still running, or was killed",
+        hint="wait: the host repairs itself in a few minutes. To repair it now, run there: sudo env SW_VERB=lift sh "
+        f"{state.drill}/script",
+    )
+
+
+def _half_restored(who: str, cluster: str, state: HostState) -> ShardwrightError:
+    return PlanError(
+        "restore-unfinished",
+        f"{who}: {', '.join(state.restoring)} keeps clients out, because a restore has not ended",
+        hint=f"end it: shardwright deploy {ENVIRONMENT} --data from_backup=DIRECTORY  or give up its data: "
+        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}",
+    )
+
+
+def no_root(host: HostSpec, state: HostState) -> ShardwrightError:
+    """The error if we can't become root on the host, with the sudoers rule that allows it."""
+    who = subject(host)
+    user = state.uid_name or host.ssh.user or "the user"
+    if state.sudo_refusal:
+        seen = f"{user} may not use sudo without a password or terminal ({state.sudo_refusal})"
+    else:
+        seen = f"{user} is not root, and cluster.yml says sudo: false"
+    return ObservationError("sudo-refused", f"{who}: {seen}", hint=sudo_rule(user, state.sudo_refusal))
+
+
+def _system(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    source = blueprint.engine.source
+    if isinstance(source, PackageSource) and not packages_for(source, state):
+        known = ", ".join(family for family, names in source.packages if names)
+        yield PlanError(
+            "os-unsupported",
+            f"{who}: {state.os_name or state.os_id or 'an unknown system'} "
+            "is a Linux whose packages shardwright does not know "
+            f"({known})",
+            hint="engine: bundled needs no packages",
+        )
+    elif isinstance(source, PackageSource) and not engine_fits(blueprint, state):
+        yield from _kept_back(who, blueprint, packages_for(source, state), state)
+    if blueprint.manager is ServiceManager.SYSTEMD and state.init != "systemd":
+        yield PlanError(
+            "no-systemd",
+            f"{who}: cluster.yml wants systemd, and it does not run there (init: {state.init})",
+            hint="service_manager: auto or direct",
+        )
+
+
+def _openssl(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    if (
+        blueprint.encrypted
+        and isinstance(blueprint.engine.source, BundleSource)
+        and state.path(OPENSSL).kind == "absent"
+    ):
+        yield PlanError(
+            "openssl-missing",
+            f"{who}: {OPENSSL} is missing: with TLS, servers need it to start after a crash",
+            hint="install the package openssl there, then deploy",
+        )
+
+
+def _kept_back(
+    who: str, blueprint: Blueprint, packages: tuple[str, ...], state: HostState
+) -> Iterator[ShardwrightError]:
+    """Errors if apt may not install or change the packages.
+
+    Without this check, apt would fail only after other hosts have the new engine.
+    """
+    wanted = f"{blueprint.engine.product} {blueprint.engine.versions}"
+    if held := " ".join(name for name in packages if name in state.held):
+        text = f"{who}: apt is told to hold {held} ({state.engine or 'not installed'}), wanted {wanted}"
+        yield PlanError("package-held", text, hint=f"apt-mark unhold {held}; deploy; then hold it again, if you want")
+    if state.pinned:
+        text = f"{who}: a pin forbids apt to install {', '.join(state.pinned)}, wanted {wanted}"
+        hint = f"see apt-cache policy {packages[0]}, and remove the pin from /etc/apt/preferences.d"
+        yield PlanError("package-pinned", text, hint=hint)
+
+
+def _address(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """Refuse a host that doesn't have its address from `cluster.yml`: it is probably the wrong host.
+
+    This runs before anything is written, because the data directories on a wrong host would keep the mark of the wrong
+    node.
+    """
+    lacking = {
+        i.endpoint.host
+        for i in blueprint.instances
+        if i.endpoint.host not in state.own
+        and not ip_address(i.endpoint.host).is_loopback
+        and not is_running(i, state, blueprint.manager)
+    }
+    if state.own and lacking:
+        seen = [a for a in state.own if not (ip_address(a).is_loopback or ip_address(a).is_link_local)]
+        yield PlanError(
+            "address-not-there",
+            f"{who}: cluster.yml gives it {', '.join(sorted(lacking))}, and the host that answers has "
+            f"{', '.join(seen) or 'no address but loopback'}: its servers could not listen",
+            hint="find out which host ssh reaches under that name (address and connect in cluster.yml, ansible_host, "
+            "~/.ssh/config). Two hosts may be mixed up",
+        )
+
+
+def _paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    for point, (free, read_only, paths) in _places(state).items():
+        if read_only and any(state.path(d.path).kind == "absent" or d.path in paths for d in blueprint.directories):
+            yield ObservationError(
+                "read-only",
+                f"{who}: the file system on {point}, which has {paths[0]}, is mounted read-only",
+                hint=f"find out why (dmesg), then: mount -o remount,rw {point}",
+            )
+        elif free < LEAST_FREE_KIB:
+            yield ObservationError(
+                "disk-full",
+                f"{who}: {free >> 10} MiB are free on {point}, which has {paths[0]}; wanted at least "
+                f"{LEAST_FREE_KIB >> 10} MiB",
+                hint=f"make room there: df -h {point}",
+            )
+    for directory in blueprint.directories:
+        if state.path(directory.path).kind in ("file", "other"):
+            text = f"{who}: {directory.path} exists, but is not a directory"
+            yield PlanError("path-in-the-way", text, hint="move it away, or change paths in cluster.yml")
+
+
+def _backups(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """An error for each directory for backups that belongs to somebody else: a deploy would shut them out."""
+    user, made = blueprint.user.name if blueprint.user else "", {directory.path for directory in blueprint.directories}
+    for path in spec.backups:
+        owner = state.path(path).owner
+        if user and path in made and owner not in ("", "root", user):
+            yield PlanError(
+                "backup-dir-of-another",
+                f"{who}: {path} belongs to {owner}; a deploy would give it to {user}, and shut {owner} out",
+                hint=f"write a new directory under storage, such as {path}-{blueprint.cluster}; or, if {owner} does not "
+                f"need it: chown {user} {path}",
+            )
+
+
+def _places(state: HostState) -> dict[str, tuple[int, bool, list[str]]]:
+    found: dict[str, tuple[int, bool, list[str]]] = {}
+    for path, disk in state.disks:
+        found.setdefault(disk.point, (disk.free, disk.read_only, []))[2].append(path)
+    return found
+
+
+def _ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    told = _distribution_services(blueprint, state)
+    homeless = {process.pid for _, process in servers_without_directory(blueprint, state)}
+    for instance in (*blueprint.instances, *blueprint.sidecars):
+        ours = server_process(instance, state, blueprint.manager)
+        taken: dict[int | None, list[int]] = {}
+        for port in instance.ports:
+            holders = state.holders(port)
+            if holders and ours not in holders and holders[0] not in told:
+                taken.setdefault(holders[0], []).append(port)
+        for pid, ports in taken.items():
+            process = state.process(pid)
+            if process is not None and process.mark == mark_of(blueprint, instance):
+                yield data_elsewhere(who, instance, process.directory)
+            elif process is not None and pid in homeless:
+                yield deleted_directory(who, instance, process)
+            else:
+                yield _port_taken(who, instance, ports, pid, state)
+
+
+def _distribution_services(blueprint: Blueprint, state: HostState) -> dict[int, str]:
+    """The running servers that the distribution started, by process ID. Several units may name one process."""
+    found: dict[int, str] = {}
+    for unit in blueprint.engine.masked_units:
+        if state.unit(unit).active == "active":
+            found.setdefault(state.unit(unit).pid, unit)
+    return found
+
+
+def _port_taken(who: str, instance: Instance, ports: list[int], pid: int | None, state: HostState) -> ShardwrightError:
+    process = state.process(pid)
+    if process is not None and (marked := process.mark.split(" ")[1:2]):
+        return PlanError(
+            "port-of-another-cluster",
+            f"{who}: port {ports[0]} is wanted by {instance.name} and held by a server of the cluster {marked[0]} (pid "
+            f"{pid}), whose data is in {process.directory}",
+            hint=f"if this is that cluster under a new name: write name: {marked[0]} again, as files and data carry "
+            "it; else give other ports in cluster.yml, or remove that cluster with its own cluster.yml "
+            "(deploy/remove.py)",
+        )
+    program = (
+        f"pid {pid}, {process.program}" if process else f"pid {pid}" if pid else "a process that shardwright can't see"
+    )
+    named = f"port {ports[0]} is" if len(ports) == 1 else f"ports {' and '.join(map(str, ports))} are"
+    return PlanError(
+        "port-taken",
+        f"{who}: {named} wanted by {instance.name} and held by {program}",
+        hint="stop that program, or give other ports in cluster.yml",
+    )
+
+
+def _services(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    for pid, unit in _distribution_services(blueprint, state).items():
+        yield PlanError(
+            "distribution-service-running",
+            f"{who}: {unit} runs (pid {pid}) and may hold data; it was left alone",
+            hint=f"if nobody needs it: systemctl disable --now {unit}; then run again",
+        )

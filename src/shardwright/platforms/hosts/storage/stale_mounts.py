@@ -1,0 +1,75 @@
+"""NFS mounts whose export was replaced ("stale file handle"), and the changes that mount them again. Pure.
+
+The servers there are killed, not stopped: a server that can't save its data refuses to stop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, Mount
+from shardwright.platforms.hosts.changes.actions import Remove
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.state.data_directories import DELETED
+from shardwright.platforms.hosts.state.host_questions import parent
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
+
+
+def _stale(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Mount, tuple[Instance, ...]]]:
+    for mount in blueprint.mounts:
+        there = instances_on(mount, blueprint)
+        if any(name in state.stale for name in [instance.name for instance in there] or [mount.target]):
+            yield mount, there
+
+
+def stale_errors(who: str, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
+    """An error for each mount with stale file handles, unless it is only for backups."""
+    for mount, there in _stale(blueprint, state):
+        if not there:
+            continue
+        names = ", ".join(instance.name for instance in there if instance.name in state.stale)
+        text = f"{who}: {names} can't use {mount.source} on {mount.target}: Stale file handle"
+        hint = f"let replicas take over, and mount it again: shardwright storage remount {ENVIRONMENT}"
+        yield PlanError("storage-stale", text, hint=hint)
+
+
+def _pids(instance: Instance, state: HostState) -> list[int]:
+    """The instance's process, by the path of its working directory: the directory itself can't be entered."""
+    ours = {dict(state.pidfiles).get(instance.name), *state.holders(instance.client_ports[0])}
+    return [p.pid for p in state.processes if p.pid in ours and p.directory.removesuffix(DELETED) == instance.data]
+
+
+def running_on_stale(blueprint: Blueprint, state: HostState) -> tuple[Seat, ...]:
+    """The running servers that `remount_changes` kills."""
+    there = (i for _, instances in _stale(blueprint, state) for i in instances if i in blueprint.servers)
+    return tuple(i.seat for i in there if _pids(i, state) or is_running(i, state, blueprint.manager))
+
+
+def remount_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """Kill the processes on each stale mount, unmount it, and mount it again."""
+    for mount, there in _stale(blueprint, state):
+        for i in there:
+            words = ("kill_instance", str(blueprint.manager), i.service, i.data, *map(str, _pids(i, state)))
+            yield Change(Stage.MOUNTS, f"kill {i.name}", Remove(words))
+        yield Change(Stage.MOUNTS, f"unmount {mount.target}", Remove(("detach", mount.target)))
+        yield Change(Stage.MOUNTS, f"mount {mount.source} on {mount.target}", mount)
+
+
+def lost_directories(blueprint: Blueprint, state: HostState) -> Iterator[tuple[Hazard, Change]]:
+    """For each stopped process whose data is not on its mounted export: the change that lets it start empty."""
+    for mount in blueprint.mounts:
+        if not mount.fstype.startswith("nfs") or mount.target not in dict(state.mounted) or other_export(mount, state):
+            continue
+        for i in instances_on(mount, blueprint):
+            data, port = state.data_of(i.name), i.endpoint.port
+            present = data.mark or data.held or i.name in state.stale or is_running(i, state, blueprint.manager)
+            if port in state.adopted and not present:
+                text = f"{mount.source} has no data of {i.name}, which would start empty at the next deploy"
+                forget = Remove(("drop_files", f"{parent(i.config)}/{port}.expected"))
+                yield Hazard("adopts-mount", i.name, text), Change(Stage.FILES, f"give up the data of {i.name}", forget)
