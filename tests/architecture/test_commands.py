@@ -11,8 +11,6 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-import pytest
-
 SRC = Path(__file__).resolve().parents[2] / "src" / "shardwright"
 SOURCES = sorted(str(p.relative_to(SRC)) for p in SRC.rglob("*.py"))
 SPELLING = {
@@ -75,10 +73,10 @@ def beginnings(source: str) -> Iterator[tuple[str, str]]:
             yield said[0], said[-1] if len(said) > 1 else ""
 
 
-@pytest.mark.parametrize("source", [s for s in SOURCES if s not in SPELLING])
-def test_commands_that_change_a_server_are_spelled_in_one_place(source: str) -> None:
-    assert words(source) & WRITES == set()
-    assert {(a, b) for a, b in beginnings(source) if a in READS and b not in READS[a]} == set()
+def test_commands_that_change_a_server_are_spelled_in_one_place() -> None:
+    others = [s for s in SOURCES if s not in SPELLING]
+    assert {(s, word) for s in others for word in words(s) & WRITES} == set()
+    assert {(s, a, b) for s in others for a, b in beginnings(s) if a in READS and b not in READS[a]} == set()
 
 
 def test_keys_are_written_only_to_measure() -> None:

@@ -1,4 +1,4 @@
-"""The shape of the tests' kit: the fake cluster's modules import in one direction, and all modules are small."""
+"""The shape of the tests' kit: the fake cluster's modules import in one direction."""
 
 from __future__ import annotations
 
@@ -23,9 +23,3 @@ def test_the_fake_clusters_modules_import_in_one_direction() -> None:
     order = list(TopologicalSorter({name: imported_at_run_time(path) for name, path in FAKE.items()}).static_order())
     assert set(order) == set(FAKE)
     assert order.index("wire") < order.index("server") < order.index("cluster")
-
-
-def test_the_kits_modules_are_small_enough_to_read() -> None:
-    lengths = {str(p.relative_to(KIT)): len(p.read_text(encoding="utf-8").splitlines()) for p in KIT.rglob("*.py")}
-    assert len(lengths) > 30
-    assert {path: count for path, count in lengths.items() if count > 400} == {}

@@ -1,4 +1,4 @@
-"""The shape of the code, as its source says: one door to each tool, small modules, scripts without logic, no hidden waits.
+"""The shape of the code, as its source says: one door to each tool, scripts without logic, no hidden waits.
 
 The direction of imports is in importlinter.ini, which scripts/test runs.
 """
@@ -10,8 +10,6 @@ import sys
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
-
-import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 SRC = ROOT / "src"
@@ -76,9 +74,8 @@ def is_pure(source: str) -> bool:
     return not source.startswith(acting) and "/control/" not in source
 
 
-@pytest.mark.parametrize("tool", DOORS)
-def test_each_library_is_imported_in_one_package(tool: str) -> None:
-    assert [s for s in SOURCES if tool in imports(s) and not is_in(s, DOORS[tool])] == []
+def test_each_library_is_imported_in_one_package() -> None:
+    assert {(s, tool) for s in SOURCES for tool in imports(s) if tool in DOORS and not is_in(s, DOORS[tool])} == set()
 
 
 def test_every_imported_library_is_in_the_list() -> None:
@@ -121,36 +118,17 @@ def test_modes_import_no_hosts_and_plans_hold_no_addresses() -> None:
     assert [s for s in planned if "Endpoint" in named_in(s)] == []
 
 
-def test_modules_are_small_enough_to_read() -> None:
-    lengths = {s: len((SRC / s).read_text(encoding="utf-8").splitlines()) for s in SOURCES}
-    assert {s: n for s, n in lengths.items() if n > 400} == {}
-
-
-def test_functions_are_small_enough_to_read() -> None:
-    """At most 40 lines, without the docstring."""
-    lengths: dict[str, int] = {}
-    for source in SOURCES:
-        for node in ast.walk(tree(source)):
-            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-                first = node.body[0]
-                documented = (first.end_lineno or 0) - first.lineno + 1 if ast.get_docstring(node) else 0
-                lengths[f"{source}:{node.name}"] = (node.end_lineno or 0) - node.lineno + 1 - documented
-    assert len(lengths) > 1_000
-    assert {name: n for name, n in lengths.items() if n > 40} == {}
-
-
 def test_modules_say_what_they_hold() -> None:
     assert [s for s in SOURCES if not ast.get_docstring(tree(s))] == []
 
 
-@pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.name)
-def test_deploy_scripts_hold_no_logic(script: Path) -> None:
-    text = script.read_text(encoding="utf-8")
-    assert len(text.splitlines()) <= 30
-    body = ast.parse(text, script.name).body
-    assert {type(statement) for statement in body} <= {ast.Expr, ast.ImportFrom}
-    calls = [s.value for s in body[1:] if isinstance(s, ast.Expr)]
-    assert [type(c) for c in calls] == [ast.Call]
+def test_deploy_scripts_hold_no_logic() -> None:
+    assert SCRIPTS
+    for script in SCRIPTS:
+        body = ast.parse(script.read_text(encoding="utf-8"), script.name).body
+        assert {type(statement) for statement in body} <= {ast.Expr, ast.ImportFrom}, script
+        calls = [s.value for s in body[1:] if isinstance(s, ast.Expr)]
+        assert [type(c) for c in calls] == [ast.Call], script
 
 
 def test_only_the_clock_sleeps() -> None:

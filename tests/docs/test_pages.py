@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 import yaml
@@ -18,24 +17,23 @@ DOCS = ROOT / "docs"
 CI = ["github-actions.yml", "gitlab-ci.yml"]
 
 
-@pytest.mark.parametrize("page", pages(), ids=lambda p: str(p.relative_to(ROOT)))
-def test_links_lead_somewhere(page: Path) -> None:
+def test_links_lead_somewhere() -> None:
     dead = []
-    for target in re.findall(r"\]\(([^)\s]+)\)", without_code(page.read_text())):
-        if re.match(r"https?:", target):
-            continue
-        path, _, anchor = target.partition("#")
-        found = (page.parent / path).resolve() if path else page
-        if not found.exists() or (anchor and anchor not in anchors(found.read_text())):
-            dead.append(target)
+    for page in pages():
+        for target in re.findall(r"\]\(([^)\s]+)\)", without_code(page.read_text())):
+            if re.match(r"https?:", target):
+                continue
+            path, _, anchor = target.partition("#")
+            found = (page.parent / path).resolve() if path else page
+            if not found.exists() or (anchor and anchor not in anchors(found.read_text())):
+                dead.append(f"{page.relative_to(ROOT)}: {target}")
     assert dead == []
 
 
-@pytest.mark.parametrize("page", pages(), ids=lambda p: str(p.relative_to(ROOT)))
-def test_rows_have_as_many_cells_as_their_table(page: Path) -> None:
-    tables = re.findall(r"(?:^\|.*\n)+", page.read_text(), re.MULTILINE)
-    sizes = [{len(re.findall(r"(?<!\\)\|", row)) for row in table.splitlines()} for table in tables]
-    assert [table for table, size in zip(tables, sizes, strict=True) if len(size) > 1] == []
+def test_rows_have_as_many_cells_as_their_table() -> None:
+    for page in pages():
+        for table in re.findall(r"(?:^\|.*\n)+", page.read_text(), re.MULTILINE):
+            assert len({len(re.findall(r"(?<!\\)\|", row)) for row in table.splitlines()}) == 1, f"{page}:\n{table}"
 
 
 def test_the_index_names_every_page() -> None:

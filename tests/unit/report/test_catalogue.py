@@ -62,17 +62,17 @@ def test_no_code_is_in_two_files() -> None:
     assert sorted(written) == sorted(set(written))
 
 
-@pytest.mark.parametrize("code", codes())
-def test_an_explanation_is_whole_and_fits_80_columns(code: str) -> None:
-    text = explain(code)
-    assert text.startswith(f"{code}\n")
-    assert max(map(len, text.splitlines())) <= 80
-    entry = catalogue()[code]
-    assert re.fullmatch(r"\S.*[^\s.]", entry.where)
-    for sentence in (entry.meaning, entry.cause, entry.remedy):
-        assert sentence.strip() == sentence
-        assert sentence.endswith((".", ":"))
-        assert not re.search(r"\b(master|slave)s?\b", sentence)
+def test_every_explanation_is_whole_and_fits_a_terminal() -> None:
+    for code in codes():
+        text = explain(code)
+        assert text.startswith(f"{code}\n"), code
+        assert max(map(len, text.splitlines())) <= 80, code
+        entry = catalogue()[code]
+        assert re.fullmatch(r"\S.*[^\s.]", entry.where), code
+        for sentence in (entry.meaning, entry.cause, entry.remedy):
+            assert sentence.strip() == sentence, code
+            assert sentence.endswith((".", ":")), code
+            assert not re.search(r"\b(master|slave)s?\b", sentence), code
 
 
 def test_a_code_may_be_given_as_it_is_printed() -> None:
