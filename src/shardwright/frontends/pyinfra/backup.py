@@ -10,11 +10,13 @@ from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra import operations
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, succeed
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
+from shardwright.frontends.pyinfra.verbs import begin
+from shardwright.model.run import Command
 
 
 def backup() -> None:
     """Makes one backup set below the directory of ``--data to=DIRECTORY``."""
-    if run_of(current_host()[1]).hosts:
+    if begin(Command.BACKUP).hosts:
         operations.lock(name="Take the cluster's lock")
         operations.look(name="Look at the hosts", judge=False)
     copy_shards(name="Copy all shards")

@@ -11,6 +11,8 @@ from pyinfra import host
 from shardwright.frontends.pyinfra import form, operations
 from shardwright.frontends.pyinfra import prune_engines as pruning
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
+from shardwright.frontends.pyinfra.verbs import begin
+from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.changes.prune_engines import Pruning
 from shardwright.platforms.hosts.changes.removal import Removal
@@ -18,7 +20,7 @@ from shardwright.platforms.hosts.changes.removal import Removal
 
 def cluster() -> None:
     """The main deploy: turns bare hosts into a proved cluster. On Kubernetes, one operation does everything."""
-    run = run_of(current_host()[1])
+    run = begin(Command.DEPLOY)
     if not run.hosts:
         if run.rebuild is not None:
             _restore()
@@ -54,14 +56,14 @@ def _restore() -> None:
 
 def verify() -> None:
     """Verifies the cluster without changes on any host."""
-    if run_of(current_host()[1]).hosts:
+    if begin(Command.VERIFY).hosts:
         operations.look(name="Look at the hosts")
     form.verify(name="Verify the cluster")
 
 
 def remove() -> None:
     """Removes what was deployed. Deletes data only if ``--data confirm_data=NAME`` names the cluster."""
-    with_data = run_of(current_host()[1]).with_data
+    with_data = begin(Command.REMOVE).with_data
     operations.lock(name="Take the cluster's lock")
     operations.look(name="Look at the hosts", judge=False)
     for stage in host.loop(Removal):  # type: ignore[no-untyped-call]
@@ -72,7 +74,7 @@ def remove() -> None:
 
 def prune() -> None:
     """Removes unused versions of bundled engines, except the newest. ``--data keep=N`` says how many stay."""
-    keep = run_of(current_host()[1]).keep
+    keep = begin(Command.PRUNE).keep
     operations.lock(name="Take the cluster's lock")
     operations.look(name="Look at the hosts", judge=False)
     pruning.remove_old_versions(name=Pruning.VERSIONS.value, keep=keep)

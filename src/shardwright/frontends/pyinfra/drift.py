@@ -11,12 +11,14 @@ from shardwright.frontends.pyinfra import operations
 from shardwright.frontends.pyinfra.form import run_once
 from shardwright.frontends.pyinfra.operations import Commands, first_host
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
+from shardwright.frontends.pyinfra.verbs import begin
+from shardwright.model.run import Command
 from shardwright.platforms.hosts.control.compare import compare
 
 
 def drift() -> None:
     """Compares the spec with files, servers, cluster, kernel and services. The exit code is 1 if they differ."""
-    if run_of(current_host()[1]).hosts:
+    if begin(Command.DRIFT).hosts:
         operations.look(name="Look at the hosts", judge=False)
         compare_hosts(name="Compare the hosts")
     compare_cluster(name="Compare the cluster")

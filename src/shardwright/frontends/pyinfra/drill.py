@@ -15,12 +15,14 @@ from shardwright.frontends.pyinfra import operations
 from shardwright.frontends.pyinfra.form import run_once
 from shardwright.frontends.pyinfra.operations import Commands, first_host
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
+from shardwright.frontends.pyinfra.verbs import begin
 from shardwright.model.drill import DrillKind
+from shardwright.model.run import Command
 
 
 def drill() -> None:
     """Breaks a primary, a host or a zone. ``--data drill=...`` says which, ``confirm_drill=NAME`` is the consent."""
-    run = run_of(current_host()[1])
+    run = begin(Command.DRILL)
     assert run.drill is not None, "a drill without a fault was refused"
     operations.lock(name="Take the cluster's lock")
     operations.look(name="Look at the hosts", judge=False)

@@ -45,9 +45,10 @@ def install(state: State, run: Run, ended: Callable[[Run], None]) -> None:
         initialise(*args, **kwargs)
         given = state.inventory.override_data
         run.options = replace(run.options, reports=Path(str(given.get("reports", run.options.reports))))
-        _refuse_reports(run)
+        run.flags = option_checks.given_flags()
+        refuse_reports(run)
         try:
-            option_checks.read(run, given, sys.argv[1:], state.inventory, state.limit_hosts)
+            option_checks.read_common(run, given, run.flags, state.inventory, state.limit_hosts)
         except ShardwrightError as error:
             run.error = error
             exit_with_errors(run, ended)
@@ -83,7 +84,7 @@ def keep_threads_running_at_prompt() -> None:
         vars(cli)["input"] = partial(gevent.get_hub().threadpool.apply, input)
 
 
-def _refuse_reports(run: Run) -> None:
+def refuse_reports(run: Run) -> None:
     """Ends the run before any host is contacted if its record can't be written."""
     if run.command is None or "--dry" in sys.argv:
         return
@@ -108,7 +109,7 @@ def exit_with_errors(run: Run, ended: Callable[[Run], None]) -> None:
         ended(run)
         if run.error is not None:
             print_error(run.error)
-    raise SystemExit(run.error.exit_code if run.error is not None else run.exit_code)
+    raise SystemExit(run.error.exit_code if run.error is not None else run.exit_code or 1)
 
 
 def _interrupted(number: signal.Signals, run: Run, ended: Callable[[Run], None]) -> None:

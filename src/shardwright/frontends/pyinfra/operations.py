@@ -204,7 +204,7 @@ def _removal_refusals(run: Run, result: HostResult) -> tuple[ShardwrightError, .
     blueprint, state = result.blueprint_and_state
     if blueprint.user is not None and state.uid != 0:
         return (preflight.no_root(result.spec, state),)
-    if run.command is not Command.REMOVE:
+    if Command.REMOVE not in run.verbs:
         return ()
     if errors := removal_refusals(result.spec, blueprint, state):
         return errors

@@ -1,6 +1,5 @@
-"""Reads and checks pyinfra's options and ``--data`` before any host is contacted.
+"""Reads and checks pyinfra's options and ``--data``: common ones before any host is contacted, then those of the verb.
 
-The scripts in `deploy/` would be too late: pyinfra runs them once for each host, when hosts are already connected.
 Invalid options are rejected, because pyinfra would ignore them: with a limit that matches no host, it does nothing and
 exits with 0.
 """
@@ -12,6 +11,7 @@ from dataclasses import replace
 from fnmatch import fnmatch
 from pathlib import Path
 
+import click
 from pyinfra.api.host import Host
 from pyinfra.api.inventory import Inventory
 
@@ -48,6 +48,27 @@ NAMES = frozenset(
 UNSAFE_OPTIONS = ("--no-wait", "--serial", "--retry")
 
 
+def given_flags() -> list[str]:
+    """The scripts and the flags that matter here, as pyinfra has parsed them."""
+    context = click.get_current_context(silent=True)
+    if context is None:
+        return []
+    flags = context.params
+    words = [flag for flag in UNSAFE_OPTIONS if flags.get(flag[2:].replace("-", "_"))]
+    words += [f"--{name}={pattern}" for name in ("limit", "exclude") for pattern in flags.get(name) or ()]
+    return [*words, *flags.get("operations", ())]
+
+
+def read_common(
+    run: Run, given: Mapping[str, object], words: Sequence[str], inventory: Inventory, limit: Sequence[Host] | None
+) -> None:
+    """Reads the options that all verbs have. pyinfra runs no script without hosts, so limits can't wait for a verb."""
+    run_options.check_names(given, NAMES)
+    run.options = read_options(run.options, given)
+    run.apt_lock_wait = run_options.read_seconds("apt_lock_wait", given.get("apt_lock_wait", LOCK_WAIT_SECONDS))
+    _refuse_limits(words, inventory, limit)
+
+
 def read(
     run: Run, given: Mapping[str, object], words: Sequence[str], inventory: Inventory, limit: Sequence[Host] | None
 ) -> None:
@@ -63,9 +84,7 @@ def read(
     Raises:
         ShardwrightError: an option is invalid or unsafe.
     """
-    run_options.check_names(given, NAMES)
-    run.options = read_options(run.options, given)
-    run.apt_lock_wait = run_options.read_seconds("apt_lock_wait", given.get("apt_lock_wait", LOCK_WAIT_SECONDS))
+    read_common(run, given, words, inventory, limit)
     if run.command is None:
         return
     if not run.hosts and run.command in (Command.REMOVE, Command.PRUNE, Command.DRILL):
@@ -76,7 +95,6 @@ def read(
         }
         raise PlanError("hosts-only", text, hint=hints.get(run.command, "choose an environment that has hosts"))
     _refuse_order(words)
-    _refuse_limits(words, inventory, limit)
     plan = given.get("plan")
     if any(Path(word).name == "restore.py" for word in words):
         _directory(given, "from_backup")

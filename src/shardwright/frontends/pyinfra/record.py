@@ -21,7 +21,7 @@ _SCRIPTS = {
 
 
 def command_of(arguments: list[str]) -> Command | None:
-    """The command of the run, from the name of the deploy script. None for pyinfra's own commands (not recorded)."""
+    """A guess from the script's name, for the record of a run that fails before its script runs. See `verbs.begin`."""
     found = [_SCRIPTS[name] for name in (Path(a).name for a in arguments) if name in _SCRIPTS]
     return found[-1] if found else None
 

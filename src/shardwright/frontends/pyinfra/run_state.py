@@ -85,6 +85,8 @@ class Run:
     state: State | None = None
     started: float = field(default_factory=time.time)
     command: Command | None = None
+    flags: list[str] = field(default_factory=list)
+    verbs: set[Command] = field(default_factory=set)
     options: Options = field(default_factory=Options)
     apt_lock_wait: int = LOCK_WAIT_SECONDS
     with_data: bool = False
