@@ -23,7 +23,7 @@ hosts:
   - {name: c1, address: 10.0.0.3, zone: c}
 security: {password: {env: SHARDWRIGHT_PASSWORD}}
 """
-MODULES = ("look", "admit", "bring", "form", "keep", "verify")
+MODULES = ("inspect_host", "prepare_servers", "configure_host", "form_cluster", "save_nodes_conf", "verify_cluster")
 SECRET = "can4ry-and-long-enough"
 
 
@@ -59,7 +59,7 @@ def said(place: Path, program: str, *words: str, code: int = 0) -> str:
 def test_the_archive_has_what_is_used_and_nothing_of_the_tests(place: Path) -> None:
     with tarfile.open(next(place.glob("*.tar.gz"))) as archive:
         names = set(archive.getnames())
-    assert {"MANIFEST.json", "README.md", "playbooks/site.yml", "plugins/action/form.py"} <= names
+    assert {"MANIFEST.json", "README.md", "playbooks/site.yml", "plugins/action/form_cluster.py"} <= names
     assert {f"roles/{role}/meta/argument_specs.yml" for role in ("host", "storage", "cluster")} <= names
     assert {name for name in names if name.startswith(("extensions", "tests"))} == set()
 

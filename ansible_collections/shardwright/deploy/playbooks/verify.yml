@@ -13,13 +13,13 @@
   any_errors_fatal: true
   tasks:
     - name: Look at the hosts
-      shardwright.deploy.look:
+      shardwright.deploy.inspect_host:
         spec: "{{ shardwright_spec }}"
         stages: []
       register: host_looked
 
     - name: Verify the cluster
-      shardwright.deploy.verify:
+      shardwright.deploy.verify_cluster:
         spec: "{{ shardwright_spec }}"
         reports: "{{ cluster_reports | default('reports') }}"
         results: [host_looked]

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
+from shardwright.app.project.ansible_files import playbook_commands, write_inventory
 from shardwright.app.project.files import write_project
 from shardwright.app.project.find_environment import PLACE
 from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
@@ -81,7 +82,9 @@ def init(
     around = write_project(Path.cwd(), wanted.name) if directory is None else ()
     place = str(written[0].parent) if directory is not None else wanted.name
     password = (ask_for(VARIABLE),) if hosts and VARIABLE not in env else ()
-    return InitResult((*written, *around), (*password, f"shardwright plan {place}", f"shardwright deploy {place}"))
+    inventory = write_inventory(home)
+    commands = (*password, f"shardwright plan {place}", f"shardwright deploy {place}", *playbook_commands(inventory))
+    return InitResult((*written, inventory, *around), commands)
 
 
 def _with_key_from(home: Path, host: FoundHost) -> FoundHost:

@@ -47,7 +47,7 @@ options:
 options:
   results:
     description:
-      - Names of the variables with the results of M(shardwright.deploy.look) and M(shardwright.deploy.bring) on each
+      - Names of the variables with the results of M(shardwright.deploy.inspect_host) and M(shardwright.deploy.configure_host) on each
         host, for the report.
     type: list
     elements: str

@@ -1,6 +1,6 @@
 ---
 - name: Form and verify the cluster
-  shardwright.deploy.form:
+  shardwright.deploy.form_cluster:
     spec: "{{ cluster_spec }}"
     allow: "{{ cluster_allow }}"
     admitted: "{{ (host_admitted | default({})).steps | default([]) }}"
@@ -11,7 +11,7 @@
   register: cluster_formed
 
 - name: Back up nodes.conf
-  shardwright.deploy.keep:
+  shardwright.deploy.save_nodes_conf:
     spec: "{{ cluster_spec }}"
     formed: "{{ cluster_formed }}"
     looked: "{{ host_looked | default({}) }}"
@@ -19,7 +19,7 @@
   when: not ansible_check_mode
 
 - name: Finish the configuration of servers whose persistence changed live
-  shardwright.deploy.bring:
+  shardwright.deploy.configure_host:
     spec: "{{ cluster_spec }}"
     stages: [files]
     settled: true

@@ -1,6 +1,6 @@
 ---
 - name: Look at the hosts before anything is changed
-  shardwright.deploy.look:
+  shardwright.deploy.inspect_host:
     spec: "{{ host_spec }}"
     allow: "{{ host_allow }}"
     lock: true
@@ -9,7 +9,7 @@
   register: host_looked
 
 - name: Check changed settings, and add a new password to running servers
-  shardwright.deploy.admit:
+  shardwright.deploy.prepare_servers:
     spec: "{{ host_spec }}"
     allow: "{{ host_allow }}"
     results: [host_looked]
@@ -17,7 +17,7 @@
   register: host_admitted
 
 - name: Install the engine and write its configuration
-  shardwright.deploy.bring:
+  shardwright.deploy.configure_host:
     spec: "{{ host_spec }}"
     stages: [engine, ownership, files, kernel]
     looked: "{{ host_looked }}"
@@ -27,7 +27,7 @@
   register: host_prepared
 
 - name: Start the servers
-  shardwright.deploy.bring:
+  shardwright.deploy.configure_host:
     spec: "{{ host_spec }}"
     stages: [services, identities]
     looked: "{{ host_looked }}"

@@ -1,6 +1,6 @@
 ---
 - name: Look at the hosts before anything is mounted
-  shardwright.deploy.look:
+  shardwright.deploy.inspect_host:
     spec: "{{ storage_spec }}"
     stages: [mounts]
     allow: "{{ cluster_allow | default([]) }}"
@@ -10,7 +10,7 @@
   register: storage_looked
 
 - name: Mount storage
-  shardwright.deploy.bring:
+  shardwright.deploy.configure_host:
     spec: "{{ storage_spec }}"
     stages: [mounts]
     looked: "{{ storage_looked }}"

@@ -1,22 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Documentation of `admit`; the action plugin of that name does the work, on the control machine."""
+"""Documentation of `prepare_servers`; the action plugin of that name does the work."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: admit
+module: prepare_servers
 short_description: Check changed settings, and add a new password to running servers
 version_added: 0.1.0
 author: The shardwright authors (@shardwright)
 description:
-  - Run it once in a play, after M(shardwright.deploy.look) and before M(shardwright.deploy.bring).
+  - Run it once in a play, after M(shardwright.deploy.inspect_host) and before M(shardwright.deploy.configure_host).
   - If the password in cluster.yml is new, the running servers accept it from then on, beside the old one.
   - The play ends if changed settings would delete keys, refuse writes or disconnect clients, unless O(allow) names that
     hazard.
 options:
   results:
-    description: Names of the variables with the results of M(shardwright.deploy.look) on each host.
+    description: Names of the variables with the results of M(shardwright.deploy.inspect_host) on each host.
     type: list
     elements: str
     default: []
@@ -26,7 +26,7 @@ extends_documentation_fragment:
 attributes:
   check_mode:
     support: full
-    description: It does nothing. The plan of M(shardwright.deploy.form) shows what would change.
+    description: It does nothing. The plan of M(shardwright.deploy.form_cluster) shows what would change.
   diff_mode:
     support: none
     description: Passwords are not shown.
@@ -34,7 +34,7 @@ attributes:
 
 EXAMPLES = r"""
 - name: Check settings and add the password
-  shardwright.deploy.admit:
+  shardwright.deploy.prepare_servers:
     spec: inventories/staging/cluster.yml
     results: [host_looked]
   run_once: true

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Documentation of `look`; the action plugin of that name does the work, on the control machine."""
+"""Documentation of `inspect_host`; the action plugin of that name does the work."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: look
+module: inspect_host
 short_description: Check a host before anything is changed
 version_added: 0.1.0
 author: The shardwright authors (@shardwright)
@@ -45,7 +45,7 @@ attributes:
 
 EXAMPLES = r"""
 - name: Look at the host
-  shardwright.deploy.look:
+  shardwright.deploy.inspect_host:
     spec: inventories/staging/cluster.yml
   register: host_looked
 """
@@ -57,7 +57,7 @@ wanted:
   type: dict
   sample: {"files": ["write /etc/shardwright/cache/6379.conf"]}
 starts:
-  description: How each running server was started. M(shardwright.deploy.form) uses it to find servers that need a restart.
+  description: How each running server was started. M(shardwright.deploy.form_cluster) uses it to find servers that need a restart.
   returned: success
   type: dict
 deferred:

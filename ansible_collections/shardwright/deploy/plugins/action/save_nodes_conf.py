@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Keeps copies of the servers' lists of nodes; see plugins/modules/keep.py."""
+"""Keeps copies of the servers' lists of nodes; see plugins/modules/save_nodes_conf.py."""
 
 from __future__ import annotations
 

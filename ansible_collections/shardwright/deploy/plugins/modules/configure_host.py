@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Documentation of `bring`; the action plugin of that name does the work, on the control machine."""
+"""Documentation of `configure_host`; the action plugin of that name does the work."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: bring
+module: configure_host
 short_description: Configure a host as cluster.yml says
 version_added: 0.1.0
 author: The shardwright authors (@shardwright)
@@ -15,11 +15,11 @@ description:
   - It never stops or restarts a running server, and never touches data.
 options:
   looked:
-    description: Result of M(shardwright.deploy.look) in this play. It saves a connection to hosts that need no change.
+    description: Result of M(shardwright.deploy.inspect_host) in this play. It saves a connection to hosts that need no change.
     type: dict
   settled:
     description:
-      - Also write C(appendonly) into the configuration files. Use it only after M(shardwright.deploy.form).
+      - Also write C(appendonly) into the configuration files. Use it only after M(shardwright.deploy.form_cluster).
       - It needs O(looked). Without that, it changes nothing.
     type: bool
     default: false
@@ -43,7 +43,7 @@ attributes:
 
 EXAMPLES = r"""
 - name: Configure the host
-  shardwright.deploy.bring:
+  shardwright.deploy.configure_host:
     spec: inventories/staging/cluster.yml
     stages: [engine, ownership, files, kernel]
 """

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Documentation of `form`; the action plugin of that name does the work, on the control machine."""
+"""Documentation of `form_cluster`; the action plugin of that name does the work."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: form
+module: form_cluster
 short_description: Form the cluster and prove it
 version_added: 0.1.0
 author: The shardwright authors (@shardwright)
@@ -16,7 +16,7 @@ description:
   - It harms neither data nor clients, unless O(allow) names that hazard.
 options:
   admitted:
-    description: Steps from the result of M(shardwright.deploy.admit), for the report.
+    description: Steps from the result of M(shardwright.deploy.prepare_servers), for the report.
     type: list
     elements: str
     default: []
@@ -39,7 +39,7 @@ attributes:
 
 EXAMPLES = r"""
 - name: Form and verify the cluster
-  shardwright.deploy.form:
+  shardwright.deploy.form_cluster:
     spec: inventories/staging/cluster.yml
   run_once: true
 """

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Documentation of `verify`; the action plugin of that name does the work, on the control machine."""
+"""Documentation of `verify_cluster`; the action plugin of that name does the work."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: verify
+module: verify_cluster
 short_description: Prove a cluster again
 version_added: 0.1.0
 author: The shardwright authors (@shardwright)
@@ -26,7 +26,7 @@ attributes:
 
 EXAMPLES = r"""
 - name: Prove the cluster again
-  shardwright.deploy.verify:
+  shardwright.deploy.verify_cluster:
     spec: inventories/staging/cluster.yml
   run_once: true
 """

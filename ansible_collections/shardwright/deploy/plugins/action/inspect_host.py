@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Looks at a host; see plugins/modules/look.py."""
+"""Looks at a host; see plugins/modules/inspect_host.py."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Proves the cluster again; see plugins/modules/verify.py."""
+"""Proves the cluster again; see plugins/modules/verify_cluster.py."""
 
 from __future__ import annotations
 
