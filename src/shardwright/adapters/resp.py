@@ -20,8 +20,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from redis._parsers import Encoder, _RESP2Parser
 from redis.backoff import NoBackoff
-from redis.connection import Connection
+from redis.connection import Connection, PythonRespSerializer
 from redis.exceptions import (
     AuthenticationError,
     BusyLoadingError,
@@ -55,18 +56,21 @@ LEAST_COMMANDS = 8
 """Minimum number of commands per connection, if there are several."""
 MOST_WORDS = 500
 """How many characters of a server's error are kept."""
+_PACKER: Any = PythonRespSerializer(6000, Encoder("utf-8", "strict", False).encode)
+"""What redis-py uses without hiredis, with its defaults."""
 
 
 class _Bounded(Connection):
     """A redis-py connection with a deadline and a byte limit for each exchange.
 
-    It uses TCP, or the stream that `open_stream` opens.
+    It uses TCP, or the stream that `open_stream` opens. It never uses hiredis, which redis-py prefers if it is
+    installed: that parser reads past `BoundedStream`, and so past the limits, TLS and tunnels.
     """
 
     def __init__(
         self, open_stream: Callable[[], socket.socket] | None, deadline: float, most_bytes: int, **options: Any
     ) -> None:
-        super().__init__(**options)
+        super().__init__(parser_class=_RESP2Parser, command_packer=_PACKER, **options)
         self._most_bytes = most_bytes
         self._open_stream = open_stream
         self._deadline = deadline
