@@ -38,7 +38,8 @@ def test_rows_have_as_many_cells_as_their_table() -> None:
 
 def test_the_index_names_every_page() -> None:
     index = (ROOT / "docs" / "README.md").read_text()
-    found = {str(p.relative_to(ROOT / "docs")) for p in (ROOT / "docs").rglob("*") if p.is_file()} - {"README.md"}
+    found = {str(p.relative_to(ROOT / "docs")) for p in (ROOT / "docs").rglob("*") if p.is_file()}
+    found -= {"README.md", "report.png"}
     assert {name for name in found if f"]({name})" not in index} == set()
 
 

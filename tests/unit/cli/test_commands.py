@@ -64,6 +64,11 @@ def test_an_unknown_code_names_those_that_are_near() -> None:
     assert "bus-port-closed" in done.stderr
 
 
+def test_a_picture_of_the_manual_is_no_page() -> None:
+    assert run("explain", "report").exit_code == 2
+    assert run("explain", "reports").stdout.startswith("# Reports")
+
+
 def test_a_mistyped_environment_is_told_which_there_are(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("local", "staging"):
         (tmp_path / "inventories" / name).mkdir(parents=True)

@@ -7,5 +7,5 @@ from shardwright.app.project.files import source_directory
 
 def page(name: str) -> str | None:
     """Return the text of a page by its name without suffix, such as ``growing``; None if there is no such page."""
-    found = (file for file in (source_directory() / "docs").iterdir() if file.is_file() and file.stem == name)
-    return next((file.read_text("utf-8") for file in found), None)
+    pages = (file for file in (source_directory() / "docs").iterdir() if file.suffix in (".md", ".yaml"))
+    return next((file.read_text("utf-8") for file in pages if file.stem == name), None)
