@@ -58,7 +58,7 @@ _RULES = (
         Blocked(
             "upgrade-path",
             "Redis 7.4 and newer write an RDB version (12 or higher) "
-            "that Valkey can't read, so Valkey can't replicate from it",
+            "that Valkey refuses by default and can read only in part, so Valkey can't safely replicate from it",
             "deploy a second cluster and let your application copy the data, or stay with Redis",
         ),
     ),
