@@ -19,7 +19,7 @@ SCRIPTS = sorted((ROOT / "deploy").rglob("*.py"))
 # Who may import a tool: files, or directories with a slash at the end. Lazy imports count as well.
 DOORS = {
     "pyinfra": ["shardwright/frontends/pyinfra/"],
-    "pyinfra_cli": [],
+    "pyinfra_cli": ["shardwright/frontends/pyinfra/"],
     "gevent": ["shardwright/frontends/pyinfra/"],
     "paramiko": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh.py"],
     "redis": ["shardwright/adapters/resp.py"],

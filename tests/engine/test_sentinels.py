@@ -243,7 +243,7 @@ def test_it_is_adopted_and_a_saved_plan_undoes_drift(machine: Machine) -> None:
             "drift-setting-undeclared",
         ]
         seen = mode.preview_plan(context)
-        write_plan(file, adopted.files[0], "ha", seen.made, seen.price, seen.basis)
+        write_plan(file, machine.environment, seen.made, seen.price, seen.basis)
         sentinel.sentinel_set("cache", "parallel-syncs", 2)
         with pytest.raises(PlanError, match="other settings: parallel-syncs"):
             mode.deploy(context, extra_findings=(), saved_plan=read_plan(file))

@@ -1,135 +1,176 @@
-"""Reads hosts from an Ansible inventory, for `shardwright init --from-ansible`.
+"""Reads hosts from an Ansible inventory, for `hosts: {inventory: PATH}` and `shardwright init --from-ansible`.
 
-It runs Ansible's own program `ansible-inventory`, because only Ansible knows its plugins, groups and ranges. The output
-is untrusted. The spec that is made from it is checked like any other before it is written.
+It runs Ansible's own programs, because only Ansible knows its plugins, groups, ranges, templates and vaults. The output
+is untrusted. The hosts that are made from it are checked like those in a file.
 """
 
 from __future__ import annotations
 
+import base64
 import json
+import os
+import re
 import shlex
 import shutil
-import subprocess
 import sys
-from collections.abc import Iterator, Mapping
-from ipaddress import ip_address
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from shardwright.adapters import inventory_program
 from shardwright.errors import ApplyError, Problem, SpecError
+from shardwright.spec.inventory import VARIABLES, Inventory, InventoryHost, Tool, is_ip, variable_names
 from shardwright.spec.scaffold import FoundHost
 
-LIMIT = 120
-"""Seconds for `ansible-inventory`: dynamic inventories query other services."""
-_ADDRESSES = ("shardwright_address", "ansible_host", "ansible_ssh_host")
-_SSH = {
-    "user": ("ansible_user", "ansible_ssh_user"),
-    "port": ("ansible_port", "ansible_ssh_port"),
-    "key": ("ansible_ssh_private_key_file", "ansible_private_key_file"),
-    "sudo": ("ansible_become",),
+TOOL = Tool.ANSIBLE
+_SETTINGS = {
+    "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true",  # else the hosts of a broken source are silently missing
+    "ANSIBLE_INVENTORY_UNPARSED_FAILED": "true",
+    "ANSIBLE_INVENTORY_EXPORT": "false",
+    "ANSIBLE_LOG_PATH": os.devnull,
+    "ANSIBLE_LOAD_CALLBACK_PLUGINS": "false",
+    "ANSIBLE_NO_LOG": "false",
+    "ANSIBLE_VERBOSITY": "0",
+    "ANSIBLE_FORCE_COLOR": "false",
 }
+_TEMPLATE = (
+    "{% for host in groups[shardwright_group] %}{% for name in shardwright_names if name in hostvars[host] %}"
+    " value={{ [host, name, hostvars[host][name] | default(none)] | to_json(vault_to_text=true) | b64encode }}"
+    "{% endfor %}{% endfor %}"
+)
 
 
-def read_inventory(inventory: str, group: str = "all") -> tuple[FoundHost, ...]:
-    """Return the hosts of a group, in the inventory's order.
+def list_hosts(source: str, group: str) -> Inventory:
+    """Return all hosts of an inventory. Templates and vault values are resolved for the hosts of `group`.
 
     Args:
-        inventory: file, directory, or anything else that `ansible-inventory -i` accepts.
-        group: name of the group; hosts of its child groups are included.
+        source: file, directory, or anything else that `ansible-inventory -i` accepts.
+        group: name of a group.
 
     Raises:
         ApplyError: ``ansible-missing`` or ``ansible-inventory-failed``.
-        SpecError: ``ansible-group-unknown``; or ``ansible-address-missing``, which names every host without an address.
     """
-    return hosts_of(_listed(inventory), group, inventory)
-
-
-def _listed(inventory: str) -> Mapping[str, Any]:
-    beside = Path(sys.executable).with_name("ansible-inventory")
-    program = str(beside) if beside.exists() else shutil.which("ansible-inventory")
-    if program is None:
-        hint = "install ansible-core, or name the hosts: shardwright init NAME --host NAME=ADDRESS@ZONE"
-        raise ApplyError(
-            "ansible-missing", "ansible-inventory is not installed, so the inventory can't be read", hint=hint
-        )
-    words = [program, "-i", inventory, "--list"]
     try:
-        done = subprocess.run(
-            words, capture_output=True, text=True, timeout=LIMIT, stdin=subprocess.DEVNULL, check=False
-        )
-        listed, said = json.loads(done.stdout) if done.returncode == 0 else None, done.stderr
-    except (subprocess.TimeoutExpired, ValueError) as error:
-        listed, said = None, str(error)
-    if not isinstance(listed, dict) or not any(_members(listed, "all")):  # a file that it can't read is only a warning
-        first = (said.strip().splitlines() or ["no words"])[0]
-        raise ApplyError(
-            "ansible-inventory-failed",
-            f"ansible-inventory found no host in {inventory} ({first})",
-            hint=f"for the full output: ansible-inventory -i {shlex.quote(inventory)} --list",
-        )
-    return listed
+        listed = json.loads(_output("ansible-inventory", source, ["--list"]))
+    except ValueError:
+        raise _failed(source, "its output is not JSON") from None
+    groups: dict[str, list[str]] = defaultdict(list)
+    for name in sorted(listed, key=lambda name: name != "all"):
+        for host in dict.fromkeys(_members(listed, name)):
+            groups[host].append(name)
+    if not groups:
+        raise _failed(source, "it is empty")
+    hostvars, known = listed.get("_meta", {}).get("hostvars", {}), variable_names(TOOL)
+    variables = {host: {k: v for k, v in hostvars.get(host, {}).items() if k in known} for host in groups}
+    unresolved = [
+        (host, name)
+        for host in dict.fromkeys(_members(listed, group))
+        for name, value in variables[host].items()
+        if _needs_ansible(value)
+    ]
+    resolved = _resolved(source, group, unresolved) if unresolved else {}
+    hosts = (
+        InventoryHost(host, tuple(groups[host]), {k: resolved.get((host, k), _plain(v)) for k, v in values.items()})
+        for host, values in variables.items()
+    )
+    return Inventory(TOOL, tuple(hosts), (source,))
 
 
-def hosts_of(listed: Mapping[str, Any], group: str, inventory: str) -> tuple[FoundHost, ...]:
-    """Return the hosts of a group from the output of ``ansible-inventory --list``. For errors, see `read_inventory`."""
-    names = list(dict.fromkeys(_members(listed, group)))
-    if not names:
-        known = ", ".join(sorted(name for name in listed if any(_members(listed, name))))
-        problem = Problem("ansible-group-unknown", "", f"no host in {group!r}", f"a group with hosts: {known}")
-        raise SpecError([problem], file=inventory)
-    hostvars = listed.get("_meta", {}).get("hostvars", {})
-    found, problems = [], []
-    for name in names:
-        variables = {key: _plain(value) for key, value in hostvars.get(name, {}).items()}
-        where = [str(variables[key]) for key in _ADDRESSES if variables.get(key)]
-        address = next((text for text in (*where, name) if is_ip(text)), "")
-        if not address:
-            seen = f"{name}: ansible_host is {where[-1]}" if where else f"{name}: no ansible_host"
-            hint = (
-                f"set shardwright_address of {name} in the inventory; servers announce their IP addresses to each other"
-            )
-            problems.append(Problem("ansible-address-missing", name, seen, "the IP address of the host", hint))
+def _needs_ansible(value: Any) -> bool:
+    if isinstance(value, dict):
+        return "__ansible_vault" in value
+    if isinstance(value, list):
+        return any(_needs_ansible(item) for item in value)
+    return isinstance(value, str) and ("{{" in value or "{%" in value)
+
+
+def _resolved(source: str, group: str, wanted: Sequence[tuple[str, str]]) -> dict[tuple[str, str], Any]:
+    """The values of (host, variable). ansible-inventory leaves templates as they are; `debug` connects to no host."""
+    extra = {"shardwright_group": group, "shardwright_names": sorted({name for _, name in wanted})}
+    arguments = ["localhost", "-m", "ansible.builtin.debug", "-a", json.dumps({"msg": _TEMPLATE})]
+    output = _output("ansible", source, [*arguments, "-e", json.dumps(extra)])
+    rows = (json.loads(base64.b64decode(text)) for text in re.findall(r" value=([A-Za-z0-9+/=]+)", output))
+    values = {(host, name): value for host, name, value in rows}
+    for host, name in wanted:
+        value = values.get((host, name))
+        if value is not None and not _needs_ansible(value):
             continue
-        target = where[-1] if where else name
-        connect = target if target != address else ""
-        zone = str(variables.get("shardwright_zone") or variables.get("zone") or _zone_by_group(listed, name))
-        found.append(FoundHost(name.lower(), address, zone, connect, _ssh(variables)))
-    if problems:
-        raise SpecError(problems, file=inventory)
-    return tuple(found)
+        if name not in VARIABLES[TOOL]["sudo_password"]:
+            raise _failed(source, f"{name} of {host} uses a variable or fact that the inventory does not have")
+        values[host, name] = None  # a playbook may supply it, and most commands don't need it
+    return values
+
+
+def _output(program: str, source: str, arguments: Sequence[str]) -> str:
+    beside = Path(sys.executable).with_name(program)
+    path = str(beside) if beside.exists() else shutil.which(program)
+    if path is None:
+        hint = "install ansible-core, or list the hosts: shardwright init NAME --host NAME=ADDRESS@ZONE"
+        raise ApplyError("ansible-missing", f"{program} is not installed, so {source} can't be read", hint=hint)
+    try:
+        done = inventory_program.run([path, "-i", source, *arguments], _SETTINGS)
+    except TimeoutError as error:
+        raise _failed(source, str(error)) from None
+    if done.returncode == 0:
+        return done.stdout
+    if re.search(r"(?i)vault secret|decryption failed|vault password", done.stderr + done.stdout):
+        raise _failed(source, "its vault can't be opened; set ANSIBLE_VAULT_PASSWORD_FILE")
+    raise _failed(source, f"{program} ended with exit code {done.returncode}")
+
+
+def _failed(source: str, reason: str) -> ApplyError:
+    hint = f"to see the error: ansible-inventory -i {shlex.quote(source)} --list"
+    return ApplyError("ansible-inventory-failed", f"Ansible gave no list of hosts for {source} ({reason})", hint=hint)
 
 
 def _members(listed: Mapping[str, Any], group: str) -> Iterator[str]:
     entry = listed.get(group)
     if isinstance(entry, dict):
-        yield from entry.get("hosts", [])
+        yield from map(_plain, entry.get("hosts", []))
         for child in entry.get("children", []):
-            yield from _members(listed, child)
-
-
-def _zone_by_group(listed: Mapping[str, Any], name: str) -> str:
-    groups = (group for group in listed if group.startswith("zone_") and name in set(_members(listed, group)))
-    return next(groups, "").removeprefix("zone_")
-
-
-def _ssh(variables: Mapping[str, Any]) -> dict[str, str]:
-    found = {}
-    for field_name, keys in _SSH.items():
-        value = next((variables[key] for key in keys if variables.get(key) is not None), None)
-        if value is not None:
-            found[field_name] = str(value).lower() if isinstance(value, bool) else str(value)
-    return found
+            yield from _members(listed, _plain(child))
 
 
 def _plain(value: Any) -> Any:
     """Unwrap a value: Ansible wraps text that must not be templated."""
+    if isinstance(value, list):
+        return [_plain(item) for item in value]
     return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
 
 
-def is_ip(text: str) -> bool:
-    """Whether the text is an IP address."""
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
+def read_inventory(inventory: str, group: str = "all") -> tuple[FoundHost, ...]:
+    """Return the hosts of a group and its child groups for a new spec, in the inventory's order.
+
+    Raises:
+        ApplyError: see `list_hosts`.
+        SpecError: ``ansible-group-unknown``; or ``ansible-address-missing``, which names every host without an address.
+    """
+    listed = list_hosts(inventory, group)
+    members = listed.members(group)
+    if not members:
+        known = ", ".join(listed.groups)
+        problem = Problem("ansible-group-unknown", "", f"no host in {group!r}", f"a group with hosts: {known}")
+        raise SpecError([problem], file=inventory)
+    if problems := [_missing_address(host) for host in members if not _address(host)]:
+        raise SpecError(problems, file=inventory)
+    return tuple(_found(host) for host in members)
+
+
+def _address(host: InventoryHost) -> str:
+    candidates = (host.value(TOOL, "address"), host.value(TOOL, "target"), host.name)
+    return next((str(text) for text in candidates if is_ip(str(text))), "")
+
+
+def _missing_address(host: InventoryHost) -> Problem:
+    name, target = host.name, host.value(TOOL, "target")
+    found = f"{name}: ansible_host is {target}" if target else f"{name}: no ansible_host"
+    hint = f"set shardwright_address of {name} in the inventory; servers announce their IP addresses to each other"
+    return Problem("ansible-address-missing", name, found, "the IP address of the host", hint)
+
+
+def _found(host: InventoryHost) -> FoundHost:
+    target, address = str(host.value(TOOL, "target") or host.name), _address(host)
+    by_group = (group.removeprefix("zone_") for group in host.groups if group.startswith("zone_"))
+    zone = str(host.value(TOOL, "zone") or next(by_group, ""))
+    return FoundHost(host.name.lower(), address, zone, target if target != address else "", host.login_texts(TOOL))

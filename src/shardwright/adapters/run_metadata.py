@@ -7,14 +7,12 @@ start in the same second don't overwrite each other's report.
 from __future__ import annotations
 
 import getpass
-import hashlib
 import os
 import secrets
 import socket
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from importlib import metadata
-from pathlib import Path
 from urllib.parse import urlsplit, urlunsplit
 
 _JOB_URLS = ("CI_JOB_URL", "BUILD_URL", "CIRCLE_BUILD_URL", "BUILDKITE_BUILD_URL")
@@ -64,14 +62,6 @@ def tool_version() -> str:
         return metadata.version("shardwright")
     except metadata.PackageNotFoundError:
         return "unknown"
-
-
-def spec_sha256(path: Path) -> str:
-    """Return the SHA-256 of a file; empty if it can't be read."""
-    try:
-        return hashlib.sha256(path.read_bytes()).hexdigest()
-    except OSError:
-        return ""
 
 
 def _public(url: str) -> str:

@@ -6,16 +6,19 @@ every host.
 
 from __future__ import annotations
 
-import os
+import hashlib
+import json
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache, cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from shardwright.app.inventory_hosts import HostFinder, Origin
 from shardwright.errors import Problem
 from shardwright.model.certificates import Certificates
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.option_words import UNSAVED, place_of
 from shardwright.model.process import SERVER, beside
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
@@ -27,8 +30,11 @@ from shardwright.platforms.hosts.seats import HostAddresses, seats_of
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.ports import Addresses
 from shardwright.spec import load as spec_file
+from shardwright.spec import mappings
 from shardwright.spec import model as spec_model
+from shardwright.spec.inventory import Inventory
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
+from shardwright.spec.spec_text import spec_text
 
 if TYPE_CHECKING:
     from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
@@ -65,6 +71,9 @@ class Environment:
 
     `seats` and `places` are the servers and addresses that a platform has found; None: those that `cluster.yml`
     declares. `in_secret` has the certificates of the Secret that `tls.secret` names.
+
+    A spec that was given as a mapping has its `text`, and a `path` in the working directory where no file is. `origin`
+    is the inventory that gave the hosts; None if the spec lists them.
     """
 
     path: Path
@@ -73,6 +82,8 @@ class Environment:
     seats: tuple[Seat, ...] | None = None
     places: Addresses | None = None
     in_secret: Certificates | None = None
+    text: str | None = field(default=None, repr=False)
+    origin: Origin | None = None
 
     @cached_property
     def mode(self) -> Mode:
@@ -88,8 +99,37 @@ class Environment:
 
     @property
     def place(self) -> str:
-        """Its directory, relative to the working directory."""
-        return os.path.relpath(self.path.parent)
+        """What a command line calls it: the directory of a cluster.yml, or the path of a file with another name."""
+        return place_of(self.path) if self.text is None else UNSAVED
+
+    @property
+    def name(self) -> str:
+        """What messages call the spec."""
+        return str(self.path) if self.text is None else mappings.NAME
+
+    @property
+    def content(self) -> bytes:
+        """The spec as a file.
+
+        Raises:
+            OSError: the file can't be read any more.
+        """
+        return self.path.read_bytes() if self.text is None else self.text.encode()
+
+    @property
+    def sha256(self) -> str:
+        """SHA-256 of the spec, and of the hosts that an inventory gave it; empty if the file can't be read.
+
+        Logins are left out, because the person who applies a plan may log in differently from its author.
+        """
+        try:
+            digest = hashlib.sha256(self.content)
+        except OSError:
+            return ""
+        for host in self.spec.hosts if self.origin else ():
+            fields = (host.name, host.address, host.ports, host.zone, host.rack, host.hostname, host.leaving)
+            digest.update(json.dumps(fields).encode())
+        return digest.hexdigest()
 
     @property
     def servers(self) -> Servers:
@@ -137,15 +177,41 @@ def topology_of(spec: ClusterSpec) -> Topology:
     return place(spec, seats_of(spec))
 
 
-def read(path: Path, *, passwords: bool = True) -> Environment:
-    """Load the environment of the `cluster.yml` at `path`; its passwords only with `passwords`.
+def read(
+    source: Path | Mapping[str, object],
+    *,
+    passwords: bool = True,
+    running: Inventory | None = None,
+    env: Mapping[str, str] | None = None,
+) -> Environment:
+    """Load an environment.
+
+    Args:
+        source: path of the spec, or a mapping with the same fields. A mapping's relative paths start at the working
+            directory.
+        passwords: whether to read the passwords.
+        running: the inventory that pyinfra or Ansible runs with, for ``hosts: {group: NAME}``.
+        env: environment variables that passwords are read from; by default those of the process.
 
     Raises:
-        SpecError: lists every mistake in the file.
-        ShardwrightError: a password is in a Secret, and Kubernetes can't be asked.
+        SpecError: lists every mistake in the spec.
+        ShardwrightError: the inventory can't be read; or a password is in a Secret, and Kubernetes can't be asked.
     """
-    spec, warnings = spec_file.load_with_warnings(path, passwords=passwords, read_secret=_read_secret)
-    return Environment(path, spec, warnings)
+    if isinstance(source, Mapping):
+        path, file, text = Path.cwd() / mappings.NAME, mappings.NAME, mappings.text_of(source)
+    else:
+        path, file, text = source, str(source), None
+    finder = HostFinder(path, running)
+    spec, warnings = spec_file.loads(
+        spec_text(path) if text is None else text,
+        file=file,
+        directory=path.absolute().parent,
+        env=env,
+        passwords=passwords,
+        read_secret=_read_secret,
+        find_hosts=finder,
+    )
+    return Environment(path, spec, warnings, text=text, origin=finder.origin)
 
 
 load = cache(read)

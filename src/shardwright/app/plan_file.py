@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from shardwright.adapters import run_metadata
+from shardwright.app.environment import Environment
 from shardwright.errors import ApplyError, Problem, SpecError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
@@ -23,20 +24,18 @@ from shardwright.model.price import Price
 from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.modes.replication.stale_plan import refuse_foreign_plan
 from shardwright.report.plan_text import SCHEMA, plan_json
-from shardwright.spec.model import ClusterSpec
 from shardwright.spec.regular_files import read_regular
 
 KIND = "shardwright-plan"
 MOST_BYTES = 256 << 20
 
 
-def write_plan(path: Path, spec_path: Path, cluster: str, made: Plan, price: Price, basis: Mapping[str, Any]) -> None:
+def write_plan(path: Path, environment: Environment, made: Plan, price: Price, basis: Mapping[str, Any]) -> None:
     """Write the plan to a file with mode 0600.
 
     Args:
         path: the file; an existing one is replaced.
-        spec_path: path of the cluster.yml.
-        cluster: name of the cluster.
+        environment: the environment that the plan is for.
         made: the plan.
         price: what the plan costs.
         basis: what the plan was made from.
@@ -46,8 +45,8 @@ def write_plan(path: Path, spec_path: Path, cluster: str, made: Plan, price: Pri
     """
     document: dict[str, Any] = {
         "kind": KIND,
-        "cluster": cluster,
-        "spec": {"path": str(spec_path), "sha256": run_metadata.spec_sha256(spec_path)},
+        "cluster": environment.spec.name,
+        "spec": {"path": environment.name, "sha256": environment.sha256},
         "tool_version": run_metadata.tool_version(),
         "made": run_metadata.started(run_metadata.now()),
         "by": run_metadata.actor(),
@@ -107,7 +106,7 @@ def read_plan(path: Path) -> SavedPlan:
         raise _refused(path, "plan-damaged", f"no {error}", "an unchanged file from plan --out") from error
 
 
-def load_saved_plan(path: Path, spec_path: Path, spec: ClusterSpec) -> SavedPlan:
+def load_saved_plan(path: Path, environment: Environment) -> SavedPlan:
     """Read a plan, and check that this version made it from this cluster.yml. Contacts no server.
 
     Raises:
@@ -115,8 +114,8 @@ def load_saved_plan(path: Path, spec_path: Path, spec: ClusterSpec) -> SavedPlan
         PlanError: ``plan-of-another-cluster``, ``stale-plan``.
     """
     saved = read_plan(path)
-    sha256, version = run_metadata.spec_sha256(spec_path), run_metadata.tool_version()
-    refuse_foreign_plan(saved, cluster=spec.name, spec_sha256=sha256, tool_version=version)
+    sha256, version = environment.sha256, run_metadata.tool_version()
+    refuse_foreign_plan(saved, cluster=environment.spec.name, spec_sha256=sha256, tool_version=version)
     return saved
 
 

@@ -323,7 +323,7 @@ class Session:
             tool_version=run_metadata.tool_version(),
             verdict=Verdict.DONE,
             exit_code=0,
-            spec_sha256=run_metadata.spec_sha256(self.environment.path),
+            spec_sha256=self.environment.sha256,
             host_changes=tuple(self.platform.changes()),
             steps=(*self.admitted, *worded(self.admitting)),
             warnings=(*warnings, *self.platform.warnings(report)),

@@ -8,20 +8,41 @@ It does not know the environment either: it writes `ENVIRONMENT`, which the run 
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable
+from pathlib import PurePath
 
 Wording = Callable[[str], str]
 """Translates a text for a front end."""
 ENVIRONMENT = "inventories/NAME"
 """Placeholder for the directory of the environment."""
 INVENTORY = f"{ENVIRONMENT}/inventory.py"
+UNSAVED = "SPEC.yml"
+"""Stands for a spec that was given as a mapping: the command line needs it as a file."""
+_USUAL_FILE = re.compile(r"(?<![\w./-])cluster\.yml\b")
+_DEPLOY_SCRIPT = re.compile(rf"pyinfra -y {re.escape(INVENTORY)} deploy/(cluster|drift)\.py")
+_VERBS = {"cluster": "deploy", "drift": "drift"}
 _ALLOW = re.compile(r"--data allow=([a-z-]+(?:,[a-z-]+)*)")
 
 
-def for_environment(directory: str) -> Wording:
-    """Replaces the placeholder with `directory`."""
-    return lambda text: text.replace(ENVIRONMENT, directory)
+def place_of(file: PurePath) -> str:
+    """What a command line calls the spec in `file`: the directory of a cluster.yml, else the file itself."""
+    return os.path.relpath(file.parent if file.name == "cluster.yml" else file)
+
+
+def for_environment(place: str) -> Wording:
+    """Replaces the placeholder with `place`. If that is a file, its name also replaces ``cluster.yml``."""
+    if not place.endswith((".yml", ".yaml", ".json")):
+        return lambda text: text.replace(ENVIRONMENT, place)
+    name = "the spec" if place == UNSAVED else os.path.basename(place)
+
+    def worded(text: str) -> str:
+        text = _DEPLOY_SCRIPT.sub(lambda script: f"shardwright {_VERBS[script[1]]} {ENVIRONMENT}", text)
+        text = _USUAL_FILE.sub(lambda _: name, text)
+        return text.replace(f"{ENVIRONMENT}/cluster.yml", ENVIRONMENT).replace(ENVIRONMENT, place)
+
+    return worded
 
 
 def for_apply(text: str) -> str:

@@ -68,7 +68,8 @@ def _same_machine(draft: Draft) -> None:
             if first == index:
                 continue
             line = draft.line(("hosts", first, what))
-            found = f"{value}, as hosts[{first}] on line {line}"
+            found = f"{value}, as {draft.named(('hosts', first))}"
+            found += f" on line {line}" if line and not draft.inventory_names else ""
             hint = "one entry for each machine; for several servers on it, write  instances: 2  or  ports: [6379, 6380]"
             code = f"duplicate-host-{what}"
             draft.refuse(code, ("hosts", index, what), found, f"each {what} once", "" if what == "name" else hint)
@@ -228,7 +229,8 @@ def _settings(draft: Draft) -> None:
             at = ("settings", name)
             draft.refuse(problem.code, at, problem.found, problem.wanted, problem.hint, key=whole_key)
     for lower, first, second in _case_twins(settings):
-        found = f"{second}; {first} on line {draft.line(('settings', first))}"
+        line = draft.line(("settings", first))
+        found = f"{second}; {first} on line {line}" if line else f"{second} and {first}"
         draft.refuse("setting-twice", ("settings", second), found, f"{lower} once: the servers ignore case", key=True)
     _min_replicas(draft, settings)
     _node_timeout(draft, settings)

@@ -7,14 +7,14 @@ later checks look only at the rest.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path as FilePath
 from typing import Any, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
-from shardwright.errors import Problem
+from shardwright.errors import Problem, SpecError
 from shardwright.spec.model import Mode, Platform
 from shardwright.spec.names import nearest
 from shardwright.spec.scalars import is_secret, key_shown, printable, shown
@@ -24,6 +24,7 @@ from shardwright.spec.schema import (
     ExportSection,
     HaproxySection,
     HostSection,
+    InventorySection,
     KubernetesSection,
     NodeSection,
     PathsSection,
@@ -46,6 +47,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("engine",): EngineSection,
     ("ssh",): SshSection,
     ("hosts", "*"): HostSection,
+    ("hosts",): InventorySection,
     ("hosts", "*", "ssh"): SshSection,
     ("persistence",): PersistenceSection,
     ("storage", "*"): StorageSection,
@@ -89,6 +91,8 @@ _WANTED = {
     "model_attributes_type": "a map",
 }
 S = TypeVar("S", bound=Section)
+FindHosts = Callable[[InventorySection], list[dict[str, Any]]]
+"""Returns the hosts of an inventory as entries of a list of `hosts`, or raises a `SpecError`."""
 
 
 @dataclass(slots=True)
@@ -96,6 +100,7 @@ class Draft:
     """`sections` holds the valid top-level fields except hosts; `hosts` holds the valid hosts with their index.
 
     `read_secret` returns the fields of the Kubernetes Secret with a name; none if it does not exist.
+    `inventory_names` has the name of each host, if the hosts come from an inventory.
     """
 
     document: Document
@@ -106,6 +111,7 @@ class Draft:
     problems: list[Problem] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
     read_secret: Callable[[str], Mapping[str, bytes]] | None = None
+    inventory_names: tuple[str, ...] = ()
 
     def get(self, name: str, kind: type[S]) -> S | None:
         """The section `name`; None if it is invalid."""
@@ -148,12 +154,18 @@ class Draft:
         """Line of the value at `path`."""
         return self.document.line(path)
 
+    def named(self, path: Path) -> str:
+        """`path` for a message. A host of an inventory has no position in the file, so it is shown by its name."""
+        if self.inventory_names and path[:1] == ("hosts",) and path[1:] and isinstance(path[1], int):
+            return path_text(path).replace(f"[{path[1]}]", f"[{printable(self.inventory_names[path[1]])}]", 1)
+        return path_text(path)
+
     def _problem(self, code: str, path: Path, found: str, wanted: str, hint: str, key: bool) -> Problem:
         line = self.document.key_line(path) if key else self.document.line(path)
-        return Problem(code, path_text(path), printable(found), wanted, printable(hint), line)
+        return Problem(code, self.named(path), printable(found), wanted, printable(hint), line)
 
 
-def draft(document: Document, directory: FilePath) -> Draft:
+def draft(document: Document, directory: FilePath, find_hosts: FindHosts | None = None) -> Draft:
     """Validates each section separately. Problems of the YAML itself come first and replace those that they cause."""
     made = Draft(document, directory, problems=list(document.problems))
     data = document.data
@@ -173,7 +185,9 @@ def draft(document: Document, directory: FilePath) -> Draft:
     for name, info in SpecSection.model_fields.items():
         if name == "hosts" and made.on_kubernetes:
             continue
-        if name in data:
+        if name == "hosts" and _names_inventory(data.get(name)):
+            _inventory(made, data, find_hosts)
+        elif name in data:
             _section(made, name, data[name])
         elif info.is_required():
             made.refuse("field-missing", (name,), "nothing", str(info.description), f"add  {name}:")
@@ -182,6 +196,35 @@ def draft(document: Document, directory: FilePath) -> Draft:
     broken = {p.path for p in document.problems}
     made.problems = [p for n, p in enumerate(made.problems) if n < len(document.problems) or p.path not in broken]
     return made
+
+
+def _names_inventory(hosts: object) -> bool:
+    """Whether `hosts` is meant as an `InventorySection`. Any other map is a list of hosts without its dashes."""
+    return isinstance(hosts, dict) and ("inventory" in hosts or "group" in hosts)
+
+
+def _inventory(made: Draft, data: dict[str, Any], find_hosts: FindHosts | None) -> None:
+    """Replaces the section `hosts` with the hosts of its inventory, and validates them like a list in the file."""
+    try:
+        section = InventorySection.model_validate(data["hosts"], strict=True)
+    except ValidationError as error:
+        _report(made, ("hosts",), error)
+        return
+    if find_hosts is None:
+        made.refuse("wrong-type", ("hosts",), "an inventory", "a list of hosts: this command reads no inventory")
+        return
+    try:
+        entries = find_hosts(section)
+    except SpecError as error:
+        for problem in error.problems:
+            line = made.line(("hosts", problem.path.removeprefix("hosts.")))
+            made.problems.append(
+                replace(problem, path=printable(problem.path), found=printable(problem.found), line=line)
+            )
+        return
+    made.inventory_names = tuple(entry["name"] for entry in entries)
+    made.document = replace(made.document, data=data | {"hosts": entries})
+    _items(made, "hosts", list(entries))
 
 
 def _section(made: Draft, name: str, value: object) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from shardwright.spec.schema import SpecSection
+from shardwright.spec.schema import InventorySection, SpecSection
 from shardwright.spec.section import Section
 from shardwright.spec.value_limits import Between, Words
 
@@ -20,6 +20,7 @@ def json_schema() -> dict[str, Any]:
     """The schema as JSON values."""
     made = SpecSection.model_json_schema()
     parts = made["$defs"]
+    parts[InventorySection.__name__] = InventorySection.model_json_schema()
     for model in _sections(Section):
         part = made if model is SpecSection else parts.get(model.__name__)
         for name, info in model.model_fields.items() if part else ():
@@ -59,6 +60,11 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
     made["properties"]["engine"] = {
         "description": engine.get("description", ""),
         "anyOf": [{"enum": products}, {"$ref": "#/$defs/EngineSection"}],
+    }
+    hosts = made["properties"]["hosts"]
+    made["properties"]["hosts"] = {
+        "description": hosts.pop("description"),
+        "anyOf": [hosts, {"$ref": "#/$defs/InventorySection"}],
     }
     for name in ("tls", "exporter", "haproxy"):
         field = made["properties"][name]

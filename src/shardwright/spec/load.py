@@ -1,6 +1,6 @@
 """`load`: reads `cluster.yml` into a `ClusterSpec`, or reports every mistake in it at once, each with its line.
 
-Reads only this file and the password files it names. Opens no connections and resolves no names. `schema` checks single
+Reads only this file and the files it names. Its caller reads inventories and Kubernetes Secrets. `schema` checks single
 fields; `checks`, `storage` and `security` check rules between them.
 """
 
@@ -13,9 +13,9 @@ from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec import checks, kubernetes, sentinel, sidecar_checks, storage, tls, users
+from shardwright.spec import checks, kubernetes, mappings, sentinel, sidecar_checks, storage, tls, users
 from shardwright.spec import security as spec_security
-from shardwright.spec.draft import Draft, draft
+from shardwright.spec.draft import Draft, FindHosts, draft
 from shardwright.spec.model import (
     ClusterSpec,
     Domain,
@@ -90,13 +90,18 @@ def loads(
     env: Mapping[str, str] | None = None,
     passwords: bool = True,
     read_secret: ReadSecret | None = None,
+    find_hosts: FindHosts | None = None,
 ) -> tuple[ClusterSpec, tuple[Problem, ...]]:
     """Loads the spec from `text`, as if it were in `file` in `directory` (default: the current one).
+
+    If `file` is `mappings.NAME`, the text is that of a mapping, and problems have no line numbers. `find_hosts`
+    reads the inventory that `hosts` names.
 
     Raises:
         SpecError: the text has problems; the error lists all of them.
     """
-    made = draft(read_yaml(text), (directory or Path.cwd()).absolute())
+    document = mappings.document_of(text) if file == mappings.NAME else read_yaml(text)
+    made = draft(document, (directory or Path.cwd()).absolute(), find_hosts)
     secrets: dict[str, Secret] = {}
     named: tuple[UserSpec, ...] = ()
     if made.sections or made.hosts:
@@ -114,10 +119,12 @@ def loads(
         named = users.check(made, known, secrets)
     if made.problems:
         raise SpecError(made.problems, file=file)
-    return _spec(made, secrets, named), tuple(sorted(made.warnings, key=lambda p: (p.line, p.path, p.code)))
+    return _spec(made, secrets, named, Path(file).name), tuple(
+        sorted(made.warnings, key=lambda p: (p.line, p.path, p.code))
+    )
 
 
-def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...]) -> ClusterSpec:
+def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...], file_name: str) -> ClusterSpec:
     """Converts a draft without problems."""
     at = made.sections
     engine, kept, security = at["engine"], at["persistence"], at["security"]
@@ -149,7 +156,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         mode=Mode(at["mode"]),
         platform=Platform(at["platform"]),
         kubernetes=kubernetes.section_of(made),
-        tls=tls.section_of(made, secrets),
+        tls=tls.section_of(made, secrets, file_name),
         sentinel=sentinel.section_of(made),
         exporter=sidecar_checks.section_of(made, "exporter"),
         haproxy=sidecar_checks.section_of(made, "haproxy"),

@@ -12,6 +12,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from shardwright.spec import names, single_values
+from shardwright.spec.inventory import Tool
 from shardwright.spec.model import (
     Access,
     Domain,
@@ -97,9 +98,30 @@ class HostSection(Section):
     @model_validator(mode="before")
     @classmethod
     def _one_count(cls, data: Any) -> Any:
-        if isinstance(data, dict) and "instances" in data and "ports" in data:
-            raise refuse("instances-and-ports", "both instances and ports", "one of them", "remove one of them")
-        return data
+        return _instances_or_ports(data)
+
+
+class InventorySection(Section):
+    """The hosts of a group of a pyinfra or Ansible inventory."""
+
+    inventory: str = Field(default="", description="path of the inventory")
+    group: str = Field(description="a group of the inventory")
+    tool: Annotated[str, AfterValidator(word(Tool))] = Field(default="", description="pyinfra or ansible")
+    instances: Annotated[int, _between(1, 256, "instances-out-of-range", "servers")] = Field(
+        default=1, description="servers on each host"
+    )
+    ports: list[Port] = Field(default=[], description="client ports of each host, instead of instances")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _one_count(cls, data: Any) -> Any:
+        return _instances_or_ports(data)
+
+
+def _instances_or_ports(data: Any) -> Any:
+    if isinstance(data, dict) and "instances" in data and "ports" in data:
+        raise refuse("instances-and-ports", "both instances and ports", "one of them", "remove one of them")
+    return data
 
 
 class PersistenceSection(Section):

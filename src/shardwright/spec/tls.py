@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Mapping
+from pathlib import Path
 
 from shardwright.model.secret import Secret
+from shardwright.spec import mappings
 from shardwright.spec.checks import ports_of
 from shardwright.spec.draft import Draft
+from shardwright.spec.regular_files import read_regular
 from shardwright.spec.schema import KubernetesSection
 from shardwright.spec.security import is_given, local_path, read_password
 from shardwright.spec.security_schema import TlsSection
@@ -113,15 +117,37 @@ def _check_ports(draft: Draft, offset: int) -> None:
                 return
 
 
-def section_of(draft: Draft, secrets: Mapping[str, Secret]) -> Tls | None:
-    """The section `tls` as a value; None without TLS."""
+def _own_directory(draft: Draft, file_name: str) -> Path:
+    """``tls`` for cluster.yml, ``tls-cache`` for cache.yml and for a mapping with ``name: cache``.
+
+    A cluster whose CA is already in ``tls`` keeps it, so that a renamed file does not lock its servers out.
+    """
+    cluster, shared = draft.sections["name"], draft.directory / OWN
+    if file_name == "cluster.yml":
+        return shared
+    own = draft.directory / f"{OWN}-{cluster if file_name == mappings.NAME else Path(file_name).stem}"
+    return shared if not own.exists() and _is_ca_of(shared / "ca.crt", cluster) else own
+
+
+def _is_ca_of(path: Path, cluster: str) -> bool:
+    """Whether shardwright made this CA for the cluster. The cluster's name is part of the CA's name."""
+    try:
+        lines = read_regular(path, 1 << 20)[0].splitlines()
+        encoded = base64.b64decode(b"".join(line for line in lines if not line.startswith(b"-")))
+    except (OSError, ValueError):
+        return False
+    return f"shardwright {cluster[:40]} ".encode() in encoded
+
+
+def section_of(draft: Draft, secrets: Mapping[str, Secret], file_name: str) -> Tls | None:
+    """The section `tls` of the file `file_name` as a value; None without TLS."""
     section = draft.get("tls", TlsSection)
     if section is None:
         return None
     paths = (section.ca, section.cert, section.key, section.ca_key)
     ca, cert, key, ca_key = (str(local_path(draft, text)) if text else "" for text in paths)
     return Tls(
-        str(draft.directory / OWN),
+        str(_own_directory(draft, file_name)),
         ca,
         cert,
         key,

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import hashlib
 from datetime import UTC, datetime, timedelta, timezone
-from pathlib import Path
 
 import pytest
 
-from shardwright.adapters.run_metadata import actor, job_url, run_id, spec_sha256, started
+from shardwright.adapters.run_metadata import actor, job_url, run_id, started
 
 HERE = timezone(timedelta(hours=2))
 MOMENT = datetime(2026, 1, 31, 19, 42, 5, tzinfo=HERE)
@@ -41,9 +39,3 @@ def test_the_job_url_is_public(environment: dict[str, str], url: str) -> None:
     assert job_url(environment) == url
     assert actor(environment).endswith(f", {url}" if url else actor({}))
     assert "@" in actor({})
-
-
-def test_the_hash_of_the_spec(tmp_path: Path) -> None:
-    (tmp_path / "cluster.yml").write_bytes(b"name: x\n")
-    assert spec_sha256(tmp_path / "cluster.yml") == hashlib.sha256(b"name: x\n").hexdigest()
-    assert spec_sha256(tmp_path / "none.yml") == ""

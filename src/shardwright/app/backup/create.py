@@ -197,7 +197,7 @@ def _described(
     transport, writer, first = copier.context.transport, copier.writer, shards[0].primary
     (listed,) = ask(transport, first, ("ACL", "LIST"))
     users = [text_of(line) for line in listed] if isinstance(listed, list) else []
-    files = {USERS: "".join(f"{line}\n" for line in users).encode(), SPEC: session.environment.path.read_bytes()}
+    files = {USERS: "".join(f"{line}\n" for line in users).encode(), SPEC: session.environment.content}
     product, version = product_of(read_info(transport, first))
     return BackupSet(
         name=writer.folder.name,

@@ -6,18 +6,18 @@ They only write files. The jobs run on a machine that is not a host of the clust
 from __future__ import annotations
 
 import getpass
+import os
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from shardwright.app.backup.recovery import observe
-from shardwright.app.environment import Environment
+from shardwright.app.environment import Environment, read
 from shardwright.backups.recovery import metrics
 from shardwright.errors import ApplyError, PlanError
 from shardwright.rendering import render
 from shardwright.report.files import write_atomically
 from shardwright.spec.backup_schedule import BackupSchedule, Period
-from shardwright.spec.load import load_with_warnings
 
 DRILL_DELAY = 30
 """Minutes from the start of a backup to the start of a drill."""
@@ -36,7 +36,7 @@ def schedule_of(environment: Environment) -> BackupSchedule:
         PlanError: ``backup-not-scheduled``.
     """
     if environment.spec.backup is None:
-        text = f"{environment.path} has no section backup, which names the directory of the backups"
+        text = f"{environment.name} has no section backup, which names the directory of the backups"
         hint = "add  backup: {to: /backups}  there; for a single run, give the directory with --to or --from"
         raise PlanError("backup-not-scheduled", text, hint=hint)
     return environment.spec.backup
@@ -48,7 +48,7 @@ def scheduled_arguments(file: Path, *, drill: bool) -> tuple[str, ...]:
     Raises:
         ShardwrightError: ``backup-not-scheduled``, or the file has mistakes.
     """
-    schedule = schedule_of(Environment(file, load_with_warnings(file, passwords=False)[0]))
+    schedule = schedule_of(read(file, passwords=False))
     if drill:
         return "--from", schedule.directory, *schedule.drill_options
     return "--to", schedule.directory, "--keep", str(schedule.keep), *schedule.options
@@ -103,7 +103,7 @@ def cron_job_files(environment: Environment, image: str) -> dict[str, str]:
     there = {"image": image, "in_pods": pods is not None, "namespace": pods.namespace if pods else ""}
     return {
         f"cronjob-{job['cluster']}-{job['job']}.yaml": render("kubernetes/backup-cron-job.yaml.j2", {**job, **there})
-        for job in _jobs(environment, Path(environment.place) / environment.path.name)
+        for job in _jobs(environment, Path(os.path.relpath(environment.path)))
     }
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any
 
+from shardwright.app.environment import read
 from shardwright.platforms.hosts.storage.nfs_exports import exports_of
-from shardwright.spec.load import load_with_warnings
 
 
 def exports(path: str, server: str, backup_clients: Sequence[str]) -> dict[str, Any]:
@@ -16,5 +17,5 @@ def exports(path: str, server: str, backup_clients: Sequence[str]) -> dict[str, 
     Raises:
         ShardwrightError: the spec has mistakes, or mounts nothing from this server.
     """
-    spec, _ = load_with_warnings(path, passwords=False)
+    spec = read(Path(path), passwords=False).spec
     return {"cluster": spec.name, "exports": [asdict(export) for export in exports_of(spec, server, backup_clients)]}

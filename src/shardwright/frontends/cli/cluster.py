@@ -58,7 +58,7 @@ def plan(environment: str, as_json: bool, full: bool, even: bool, primary: str, 
         servers = seen.servers
         if servers is None:
             raise servers_not_running()
-        write_plan(out, loaded.path, loaded.spec.name, servers.made, servers.price, servers.basis)
+        write_plan(out, loaded, servers.made, servers.price, servers.basis)
         click.echo(f"wrote {out}; to carry it out: shardwright apply --plan {out}", err=True)
 
 
@@ -109,7 +109,7 @@ def apply(
         allow = read_consents(allow)
         chosen = environment or (read_plan(plan_file).spec_path if plan_file else "local")
         file = find_file(chosen)
-        saved = load_saved_plan(plan_file, file, load(file).spec) if plan_file is not None else None
+        saved = load_saved_plan(plan_file, load(file)) if plan_file is not None else None
         limit = read_bandwidth(bandwidth) if bandwidth else None
     if dry:
         click.get_current_context().invoke(plan, environment=chosen, as_json=as_json, even=even, primary=primary)

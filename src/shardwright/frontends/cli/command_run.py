@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
@@ -59,10 +59,11 @@ def find_file(environment: str) -> Path:
         SpecError: ``spec-missing``.
     """
     from shardwright.app.project.find_environment import find_environment
+    from shardwright.model.option_words import place_of
 
     with unchanged():
         found = find_environment(environment)
-    click.get_current_context().meta[_PLACE] = os.path.relpath(found.parent)
+    click.get_current_context().meta[_PLACE] = place_of(found)
     return found
 
 
@@ -76,11 +77,11 @@ def read_environment(file: Path, *, passwords: bool = True) -> Environment:
     Raises:
         SpecError: the file has problems; the error lists all of them.
     """
-    from shardwright.app.environment import Environment, read
+    from shardwright.app.environment import read
 
     with unchanged():
         found = read(file, passwords=passwords)
     for problem in found.warnings:
         hint = f"\n  hint: {problem.hint}" if problem.hint else ""
         click.echo(f"warning: {file}:{problem.line} {problem.path}: {problem.found} [{problem.code}]{hint}", err=True)
-    return Environment(file, found.spec)
+    return replace(found, warnings=())

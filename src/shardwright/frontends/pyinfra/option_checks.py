@@ -103,7 +103,7 @@ def read(
     elif "from_backup" in given and run.command is Command.DEPLOY:
         _prepare_restore(run, given, limit)
     elif plan is not None and run.command is Command.DEPLOY:
-        saved_plan = load_saved_plan(Path(str(plan)), run.environment.path, run.environment.spec)
+        saved_plan = load_saved_plan(Path(str(plan)), run.environment)
         run.options = replace(run.options, saved_plan=saved_plan)
     elif run.command is Command.REMOVE:
         run.with_data = _confirmed(run, given.get("confirm_data"))

@@ -1,0 +1,152 @@
+"""`entries_of`: completes the hosts of an inventory with their logins and addresses.
+
+A host without `shardwright_address` gets the address that ssh connects to. That takes the ssh configuration and DNS.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+from shardwright.errors import Problem, SpecError
+from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, entry_of, in_order, is_ip, number, path_of, truth
+from shardwright.spec.schema import InventorySection
+
+SSH_SECONDS = 10
+DNS_SECONDS = 15
+"""Limit for all names together; they are looked up at the same time."""
+_FLAGS = {"-F": "config", "-J": "jump", "-i": "key", "-l": "user", "-p": "port"}
+_OPTIONS = {
+    "identityfile": "key",
+    "port": "port",
+    "proxyjump": "jump",
+    "stricthostkeychecking": "strict_host_key",
+    "user": "user",
+    "userknownhostsfile": "known_hosts",
+}
+
+
+def entries_of(hosts: Sequence[InventoryHost], tool: Tool, section: InventorySection) -> list[dict[str, Any]]:
+    """The hosts as entries of a list of `hosts`, sorted by name, so that their order in the inventory has no effect.
+
+    Raises:
+        SpecError: names every host that ssh does not reach, or that has no single address.
+    """
+    problems = [problem for host in hosts for problem in _other_connection(host, tool)]
+    if problems:
+        raise SpecError(problems)
+    entries = [entry_of(host, tool) | {"ssh": _login(host, tool)} for host in hosts]
+    defaults = section.model_dump(include={"instances", "ports"}, exclude_unset=True)
+    for entry in entries:
+        if "instances" not in entry and "ports" not in entry:
+            entry |= defaults
+    _add_addresses([entry for entry in entries if "address" not in entry])
+    for entry in entries:
+        entry["ssh"].pop("config", None)
+    return sorted(entries, key=lambda entry: in_order(entry["name"]))
+
+
+def _other_connection(host: InventoryHost, tool: Tool) -> Iterator[Problem]:
+    connection = str(host.value(tool, "connection") or "ssh").rpartition(".")[2]
+    if host.name.startswith("@") and not host.value(tool, "target"):
+        connection = host.name[1:].partition("/")[0]
+    if connection not in ("ssh", "local", "smart", "paramiko", "paramiko_ssh", "libssh"):
+        found, hint = f"the connection {connection}", "move the host to another group"
+        yield Problem("inventory-connection", f"hosts[{host.name}]", found, "ssh, or this machine", hint)
+
+
+def _login(host: InventoryHost, tool: Tool) -> dict[str, Any]:
+    """The fields of `ssh` that the inventory sets for a host."""
+    arguments = (host.value(tool, name) for name in ("extra_args", "common_args", "args"))
+    login: dict[str, Any] = {}
+    for text in filter(None, arguments):
+        login |= _ssh_arguments(str(text))
+    for name in ("user", "port", "key", "known_hosts", "config", "strict_host_key", "sudo"):
+        if (value := host.value(tool, name)) is not None:
+            login[name] = value
+    if login.get("strict_host_key") in ("accept-new", "ask"):
+        login["strict_host_key"] = login["strict_host_key"] == "ask"
+    conversions: dict[str, Callable[[Any], Any]]
+    conversions = {"port": number, "sudo": truth, "strict_host_key": truth, "user": str, "jump": str}
+    return {name: conversions.get(name, path_of)(value) for name, value in login.items()}
+
+
+def _ssh_arguments(text: str) -> dict[str, str]:
+    """The fields of `ssh` in a command line of ssh. As in ssh, the first value of an option counts."""
+    try:
+        words = iter(shlex.split(text))
+    except ValueError:
+        return {}
+    fields: dict[str, str] = {}
+    for word in words:
+        flag = word[:2]
+        if flag != "-o" and flag not in _FLAGS:
+            continue
+        value = word[2:] or next(words, "")
+        name = _FLAGS.get(flag)
+        if flag == "-o":
+            option, _, value = value.replace("=", " ", 1).partition(" ")
+            name = _OPTIONS.get(option.lower())
+        if name:
+            fields.setdefault(name, value.strip().strip('"'))
+    return fields
+
+
+def _add_addresses(entries: Sequence[dict[str, Any]]) -> None:
+    names = [_host_name(entry["connect"], entry["ssh"].get("config")) for entry in entries]
+    addresses = _looked_up(name for name in names if not is_ip(name))
+    problems = []
+    for entry, name in zip(entries, names, strict=True):
+        answer = addresses.get(name, [name])
+        if isinstance(answer, list) and len(answer) == 1:
+            entry["address"] = answer[0]
+            continue
+        reason = f"has the addresses {', '.join(answer)}" if isinstance(answer, list) else f"has no address: {answer}"
+        found = f"ssh connects to {name}, which {reason}"
+        hint = f"set shardwright_address of {entry['name']} in the inventory"
+        wanted = "one IP address, which the servers announce to each other"
+        problems.append(Problem("inventory-address", f"hosts[{entry['name']}]", found, wanted, hint))
+    if problems:
+        raise SpecError(problems)
+
+
+def _host_name(target: str, config: str | None) -> str:
+    """The HostName that ssh uses for `target`; `target` itself if ssh can't tell."""
+    if target == LOCAL:
+        return "127.0.0.1"
+    own = os.path.expanduser("~/.ssh/config")
+    config = config or (own if os.path.isfile(own) else None)
+    words = ["ssh", "-G", *(("-F", config) if config else ()), "--", target]
+    try:
+        done = subprocess.run(
+            words, capture_output=True, text=True, timeout=SSH_SECONDS, stdin=subprocess.DEVNULL, check=False
+        )
+    except (OSError, ValueError, subprocess.TimeoutExpired):
+        return target
+    lines = (line.partition(" ") for line in done.stdout.splitlines())
+    return next((value for option, _, value in lines if option == "hostname"), target)
+
+
+def _looked_up(names: Iterable[str]) -> dict[str, list[str] | str]:
+    """The addresses of each name, or why it has none. getaddrinfo has no time limit, so it runs in threads."""
+    answers: dict[str, list[str] | str] = dict.fromkeys(names, f"DNS did not answer within {DNS_SECONDS} s")
+
+    def look_up(name: str) -> None:
+        try:
+            answers[name] = sorted({str(info[4][0]) for info in socket.getaddrinfo(name, None)})
+        except (OSError, ValueError) as error:
+            answers[name] = getattr(error, "strerror", None) or "not a valid name"
+
+    threads = [threading.Thread(target=look_up, args=(name,), daemon=True) for name in answers]
+    deadline = time.monotonic() + DNS_SECONDS
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join(max(0.0, deadline - time.monotonic()))
+    return dict(answers)
