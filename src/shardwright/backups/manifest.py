@@ -1,9 +1,11 @@
-"""The manifest of a backup set, as JSON. Pure. It is written last, so a folder without a manifest is not a backup."""
+"""The manifest of a backup set, as JSON. Pure. It is written last, so a folder without a manifest is not a backup.
+
+The reader ignores fields that it does not know, so a later version may add some without a new `FORMAT`.
+"""
 
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, replace
 from typing import Any
 
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
@@ -19,8 +21,20 @@ FORMAT = 1
 
 def to_json(backup: BackupSet) -> str:
     """Return the text of the manifest."""
-    shards = [_fields(shard) for shard in backup.shards]
-    return json.dumps({"format": FORMAT, **asdict(replace(backup, shards=())), "shards": shards}, indent=2) + "\n"
+    fields = {
+        "format": FORMAT,
+        "name": backup.name,
+        "cluster": backup.cluster,
+        "made": backup.made,
+        "product": backup.product,
+        "version": backup.version,
+        "tool_version": backup.tool_version,
+        "shards": [_fields(shard) for shard in backup.shards],
+        "functions": dict(backup.functions),
+        "users": list(backup.users),
+        "files": dict(backup.files),
+    }
+    return json.dumps(fields, indent=2) + "\n"
 
 
 def from_json(text: str) -> BackupSet:
@@ -31,16 +45,26 @@ def from_json(text: str) -> BackupSet:
     """
     try:
         fields: dict[str, Any] = json.loads(text)
-        if (found := fields.pop("format")) != FORMAT:
+        if (found := fields["format"]) != FORMAT:
             raise ValueError(f"format {found!r}, wanted {FORMAT}")
-        shards, users = tuple(map(_shard, fields.pop("shards"))), tuple(map(_user, fields.pop("users")))
-        backup = BackupSet(**fields, shards=shards, users=users)
+        backup = BackupSet(
+            name=fields["name"],
+            cluster=fields["cluster"],
+            made=fields["made"],
+            product=fields["product"],
+            version=fields["version"],
+            tool_version=fields["tool_version"],
+            shards=tuple(map(_shard, fields["shards"])),
+            functions=fields["functions"],
+            users=tuple(map(_user, fields["users"])),
+            files=fields.get("files", {}),
+        )
         for file in backup.files:
             _require_name(file)
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"{type(error).__name__}: {error}") from error
     held = SlotSet()
-    for shard in shards:
+    for shard in backup.shards:
         held |= shard.slots
     if missing := ALL_SLOTS - held:
         raise ValueError(f"no shard holds the slots {missing}")
@@ -66,15 +90,40 @@ def note_from_json(text: str) -> tuple[ShardSnapshot, str]:
 
 
 def _fields(shard: ShardSnapshot) -> dict[str, Any]:
-    texts = {"slots": str(shard.slots), "keys_per_slot": " ".join(map(str, shard.keys_per_slot))}
-    return asdict(replace(shard, keys_per_slot=())) | texts
+    counts = shard.counts
+    return {
+        "shard": shard.shard,
+        "slots": str(shard.slots),
+        "node": shard.node,
+        "file": shard.file,
+        "size": shard.size,
+        "sha256": shard.sha256,
+        "counts": {"keys": counts.keys, "expiring": counts.expiring, "functions": counts.functions},
+        "made": shard.made,
+        "epoch": shard.epoch,
+        "memory": shard.memory,
+        "databases": shard.databases,
+        "keys_per_slot": " ".join(map(str, shard.keys_per_slot)),
+    }
 
 
 def _shard(fields: dict[str, Any]) -> ShardSnapshot:
     _require_name(fields["file"])
-    counts, slots = SnapshotCounts(**fields.pop("counts")), SlotSet.parse(fields.pop("slots"))
-    per_slot = tuple(map(int, fields.pop("keys_per_slot", "").split()))
-    return ShardSnapshot(**fields, slots=slots, counts=counts, keys_per_slot=per_slot)
+    counts = fields["counts"]
+    return ShardSnapshot(
+        shard=fields["shard"],
+        slots=SlotSet.parse(fields["slots"]),
+        node=fields["node"],
+        file=fields["file"],
+        size=fields["size"],
+        sha256=fields["sha256"],
+        counts=SnapshotCounts(keys=counts["keys"], expiring=counts["expiring"], functions=counts["functions"]),
+        made=fields.get("made", ""),
+        epoch=fields.get("epoch", 0),
+        memory=fields.get("memory", 0),
+        databases=fields.get("databases", 1),
+        keys_per_slot=tuple(map(int, fields.get("keys_per_slot", "").split())),
+    )
 
 
 def _user(text: str) -> str:

@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
 from typing import Any
 
 from shardwright.model.drift import Drift
-from shardwright.model.report import MemberRow, Report, Severity, ShardRow
+from shardwright.model.report import Finding, MemberRow, Report, Severity, ShardRow
 from shardwright.model.run import RunRecord
 from shardwright.report.text import members, of_severity, shown_verdict, unowned, verdict_line
 
@@ -30,7 +29,7 @@ def report_json(report: Report | None, run: RunRecord) -> dict[str, Any]:
         "run": run_json(run),
         "cluster": _cluster(report) if report is not None else None,
         "shards": [_shard(s) for s in report.shards] if report else [],
-        "findings": [asdict(f) | {"severity": str(f.severity)} for f in report.findings] if report else [],
+        "findings": [finding_json(f) for f in report.findings] if report else [],
     }
     if report is not None and report.drift is not None:
         values["drift"] = [_drift(row) for row in report.drift]
@@ -38,28 +37,57 @@ def report_json(report: Report | None, run: RunRecord) -> dict[str, Any]:
 
 
 def _drift(row: Drift) -> dict[str, Any]:
-    values = asdict(row) | {"truth": str(row.truth), "mend": str(row.fix)}  # the key is older than the attribute
-    del values["fix"]
-    return values
+    return {
+        "code": row.code,
+        "truth": str(row.truth),
+        "subject": row.subject,
+        "name": row.name,
+        "wanted": row.wanted,
+        "found": row.found,
+        "hint": row.hint,
+        "mend": str(row.fix),
+    }
+
+
+def finding_json(finding: Finding) -> dict[str, Any]:
+    """One finding as JSON values."""
+    return {
+        "code": finding.code,
+        "severity": str(finding.severity),
+        "subject": finding.subject,
+        "message": finding.message,
+        "hint": finding.hint,
+    }
 
 
 def status_json(report: Report) -> dict[str, Any]:
     """The state of a deployment as JSON values, without findings that are OK."""
-    told = [asdict(f) | {"severity": str(f.severity)} for f in report.findings if f.severity is not Severity.OK]
+    findings = [finding_json(f) for f in report.findings if f.severity is not Severity.OK]
     shards, spares = [_shard(shard) for shard in report.shards], [_member(row) for row in report.spares]
-    return {"schema": SCHEMA, "cluster": _cluster(report), "shards": shards, "spares": spares, "findings": told}
+    return {"schema": SCHEMA, "cluster": _cluster(report), "shards": shards, "spares": spares, "findings": findings}
 
 
 def run_json(run: RunRecord) -> dict[str, Any]:
     """One run as JSON values, as in the lines of the ledger."""
-    return asdict(run) | {
+    return {
+        "run_id": run.run_id,
+        "cluster": run.cluster,
         "command": str(run.command),
-        "verdict": str(run.verdict),
+        "started": run.started,
         "seconds": round(run.seconds, 3),
-        "changed": run.changed,
+        "actor": run.actor,
+        "tool_version": run.tool_version,
+        "verdict": str(run.verdict),
+        "exit_code": run.exit_code,
+        "spec_sha256": run.spec_sha256,
+        "plan_fingerprint": run.plan_fingerprint,
         "host_changes": [{"host": host, "change": change} for host, change in run.host_changes],
         "steps": list(run.steps),
         "warnings": list(run.warnings),
+        "error_code": run.error_code,
+        "error": run.error,
+        "unsure": run.unsure,
+        "changed": run.changed,
     }
 
 
@@ -87,6 +115,16 @@ def _shard(shard: ShardRow) -> dict[str, Any]:
 
 
 def _member(row: MemberRow) -> dict[str, Any]:
-    values = asdict(row)
-    values["lag_bytes"] = values.pop("lag")
-    return values
+    return {
+        "node": row.node,
+        "address": row.address,
+        "host": row.host,
+        "zone": row.zone,
+        "rack": row.rack,
+        "role": row.role,
+        "version": row.version,
+        "link_up": row.link_up,
+        "keys": row.keys,
+        "memory": row.memory,
+        "lag_bytes": row.lag,
+    }

@@ -9,6 +9,7 @@ from shardwright.model.plan import AddSlots, Configure, Plan, Reset, Step
 from shardwright.model.price import PhasePrice, Price
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count, duration, size
+from shardwright.report.step_kinds import KINDS
 
 HOW = "keys are counted; bytes and times are estimates: a real network or a busy server takes longer"
 """How a price is measured, shown next to it."""
@@ -107,7 +108,7 @@ def plan_json(plan: Plan, price: Price | None = None) -> dict[str, Any]:
                 "until": phase.until.value,
                 "limit_seconds": phase.limit,
                 "steps": [
-                    {"kind": type(step).__name__, "node": str(step.node), "text": str(step)} for step in phase.steps
+                    {"kind": KINDS[type(step)], "node": str(step.node), "text": str(step)} for step in phase.steps
                 ],
                 **({"price": price_json(cost)} if cost is not None else {}),
             }
@@ -170,4 +171,4 @@ def _kind(step: Step) -> str:
         "StopMonitoring": "stop watching",
         "Promote": "make the primary",
         "Detach": "detach",
-    }[type(step).__name__]
+    }[KINDS[type(step)]]

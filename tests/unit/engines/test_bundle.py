@@ -209,7 +209,6 @@ def test_a_file_that_unpacks_to_too_much_is_refused(bundle: Path) -> None:
         {"files": [{"path": "x"}]},
         {"files": None},
         {"tls": "yes"},
-        {"unknown": 1},
         {"links": [["a"]]},
         {"signatures": [{}]},
     ],

@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 
@@ -154,5 +154,6 @@ def recorded_drill(spec: ClusterSpec, place: Path) -> Iterator[Measured]:
 
 
 def _write_drill(cluster: str, directory: Path, drill: DrillRecord) -> None:
+    fields = {"ended": drill.ended, "seconds": drill.seconds, "keys": drill.keys, "failure": drill.failure}
     with writing(directory):
-        write_atomically(directory / f"{cluster}.drill.json", json.dumps(asdict(drill)) + "\n")
+        write_atomically(directory / f"{cluster}.drill.json", json.dumps(fields) + "\n")

@@ -7,7 +7,6 @@ import shutil
 import sys
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -40,10 +39,7 @@ def check(environment: str, as_json: bool) -> None:
 
     found = measure_storage(read_environment(find_file(environment), passwords=False))
     if as_json:
-        rows = [
-            {**asdict(state), "verdict": verdict(findings), "findings": [asdict(finding) for finding in findings]}
-            for state, findings in found
-        ]
+        rows = [_json_row(state, findings) for state, findings in found]
         click.echo(json.dumps({"storage": rows}, indent=2))
     else:
         width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
@@ -89,3 +85,23 @@ def _row(state: StorageState, findings: Sequence[Finding]) -> tuple[str, ...]:
     median, slowest = (f"{seconds * 1000:.1f} ms" for seconds in state.sync) if state.sync else ("", "")
     mounted = f"{state.mount.source} ({state.mount.fstype})"
     return (state.host, state.use, verdict(findings), state.path, median, slowest, size(state.free), mounted)
+
+
+def _json_row(state: StorageState, findings: Sequence[Finding]) -> dict[str, object]:
+    from shardwright.platforms.hosts.storage.verdict import verdict
+    from shardwright.report.json_document import finding_json
+
+    mount = state.mount
+    return {
+        "host": state.host,
+        "path": state.path,
+        "use": str(state.use),
+        "mount": {"source": mount.source, "fstype": mount.fstype, "options": mount.options},
+        "point": state.point,
+        "faults": state.faults,
+        "sync": state.sync,
+        "free": state.free,
+        "files": state.files,
+        "verdict": verdict(findings),
+        "findings": [finding_json(finding) for finding in findings],
+    }

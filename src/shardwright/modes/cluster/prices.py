@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from shardwright.model.plan import Failover, Forget, Phase, Plan, Replicate, Restart, Step, Until
+from shardwright.model.plan import Failover, Forget, Phase, Plan, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
@@ -29,8 +29,6 @@ from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
 from shardwright.modes.replication.resync import backlog_advice
-
-_AWAY = ("Reset", "Restart")
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +71,7 @@ def moved_slots(step: Step) -> SlotSet:
 
 
 def _phase(phase: Phase, state: ClusterState, weights: Mapping[Seat, Weight], copies: _Copies) -> PhasePrice:
-    kinds = Counter(type(step).__name__ for step in phase.steps)
+    kinds = Counter(type(step) for step in phase.steps)
     moves = [_Move.of(step, weights.get(step.node)) for step in phase.steps if moved_slots(step)]
     taken = [step for step in phase.steps if isinstance(step, Replicate) and copies.is_new(step)]
     back = [resync_of(step.node, state) for step in phase.steps if isinstance(step, Restart)]
@@ -81,7 +79,7 @@ def _phase(phase: Phase, state: ClusterState, weights: Mapping[Seat, Weight], co
     seconds = PHASE.get(phase.until, OTHER) + NODE * len(state.nodes) + _moving_seconds(moves)
     copied = [data for data in datasets if data != 0]
     seconds += max([FOLLOWS + (data or 0) / COPIED_BYTES for data in datasets[: len(taken)] if data != 0], default=0.0)
-    seconds += FAILOVER * bool(kinds["Failover"]) + max([r.seconds if r else START for r in back], default=0.0)
+    seconds += FAILOVER * bool(kinds[Failover]) + max([r.seconds if r else START for r in back], default=0.0)
     seconds += BAN * any(isinstance(step, Forget) for step in phase.steps)
     return PhasePrice(
         slots=sum(len(m.slots) for m in moves),
@@ -89,9 +87,9 @@ def _phase(phase: Phase, state: ClusterState, weights: Mapping[Seat, Weight], co
         bytes=known_sum(m.bytes for m in moves),
         copies=len(copied),
         copied=known_sum(datasets),
-        failovers=kinds["Failover"],
-        restarts=kinds["Restart"],
-        resets=kinds["Reset"],
+        failovers=kinds[Failover],
+        restarts=kinds[Restart],
+        resets=kinds[Reset],
         in_sync=copies.least_in(phase, moves),
         seconds=round(seconds, 1),
     )
@@ -171,7 +169,7 @@ class _Copies:
 
     def least_in(self, phase: Phase, moves: list[_Move]) -> int | None:
         """The lowest number of in-sync replicas of any shard during `phase`. Also applies the phase to this object."""
-        away = {step.node for step in phase.steps if type(step).__name__ in _AWAY or isinstance(step, Failover)}
+        away = {step.node for step in phase.steps if isinstance(step, Reset | Restart | Failover)}
         away |= {step.node for step in phase.steps if isinstance(step, Replicate) and self.is_new(step)}
         during = self._least(away)
         self._take_in(phase, moves)
@@ -188,7 +186,7 @@ class _Copies:
                 self.follows[step.node] = step.primary
             elif isinstance(step, Failover):
                 self._hand_over(step)
-            elif type(step).__name__ == "Reset":
+            elif isinstance(step, Reset):
                 self.follows.pop(step.node, None)
                 self.holding.discard(step.node)
         for move in moves:

@@ -1,6 +1,7 @@
 """The manifest of a bundle, as data and as JSON. It doesn't read archives.
 
-The manifest has the sha256 of every file, so the sha256 of the manifest identifies the whole content.
+The manifest has the sha256 of every file, so the sha256 of the manifest identifies the whole content. The reader
+ignores fields that it does not know.
 """
 
 from __future__ import annotations
@@ -8,8 +9,8 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from dataclasses import asdict, dataclass
-from typing import Any
+from dataclasses import dataclass
+from typing import Any, TypeVar
 
 from shardwright.errors import Problem, SpecError
 
@@ -17,6 +18,7 @@ FORMAT = 1
 MANIFEST = "manifest.json"
 SHELL = "bin/busybox"
 """Only bundles for container images have it."""
+_T = TypeVar("_T")
 _PATH = r"[A-Za-z0-9][A-Za-z0-9_.+-]*(?:/[A-Za-z0-9][A-Za-z0-9_.+-]*)*"
 
 
@@ -102,7 +104,29 @@ class Manifest:
 
     def to_json(self) -> str:
         """JSON with sorted keys and a newline at the end."""
-        return json.dumps(asdict(self), indent=1, sort_keys=True) + "\n"
+        fields = {
+            "format": self.format,
+            "name": self.name,
+            "product": self.product,
+            "version": self.version,
+            "arch": self.arch,
+            "min_glibc": self.min_glibc,
+            "server": self.server,
+            "loader": self.loader,
+            "tls": self.tls,
+            "systemd": self.systemd,
+            "allocator": self.allocator,
+            "checked": self.checked,
+            "files": [{"path": f.path, "size": f.size, "mode": f.mode, "sha256": f.sha256} for f in self.files],
+            "links": self.links,
+            "interpreters": [{"path": i.path, "offset": i.offset, "size": i.size} for i in self.interpreters],
+            "packages": [
+                {"name": p.name, "version": p.version, "sha256": p.sha256, "origin": p.origin} for p in self.packages
+            ],
+            "signatures": [_signature_fields(signature) for signature in self.signatures],
+            "licences": self.licences,
+        }
+        return json.dumps(fields, indent=1, sort_keys=True) + "\n"
 
     @property
     def content(self) -> str:
@@ -142,7 +166,7 @@ class Manifest:
             raw = json.loads(text)
             if raw["format"] != FORMAT:
                 raise ValueError(f"format {raw['format']}, wanted {FORMAT}")
-            made = cls(**_typed(raw))
+            made = _manifest(raw)
             made._check_words()
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
             found, hint = f"a manifest that can't be read: {error}", "build it again: shardwright bundle build"
@@ -151,25 +175,81 @@ class Manifest:
         return made
 
 
-def _typed(raw: dict[str, Any]) -> dict[str, Any]:
-    plain = {"tls": bool, "systemd": bool, "checked": bool, "format": int}
-    lists: dict[str, Any] = {
-        "files": lambda r: BundledFile(**_strings(r, size=int)),
-        "interpreters": lambda r: Interpreter(**_strings(r, offset=int, size=int)),
-        "packages": lambda r: SourcePackage(**_strings(r)),
-        "signatures": lambda r: Signature(
-            **_strings({**r, "fingerprints": tuple(map(str, r["fingerprints"]))}, expired=bool, fingerprints=tuple)
-        ),
-        "links": lambda r: (str(r[0]), str(r[1])),
-        "licences": str,
+def _signature_fields(signature: Signature) -> dict[str, Any]:
+    return {
+        "suite": signature.suite,
+        "codename": signature.codename,
+        "date": signature.date,
+        "valid_until": signature.valid_until,
+        "release_sha256": signature.release_sha256,
+        "keyring_sha256": signature.keyring_sha256,
+        "fingerprints": signature.fingerprints,
+        "expired": signature.expired,
     }
-    typed = {k: tuple(map(lists[k], v)) for k, v in raw.items() if k in lists}
-    return typed | _strings({k: v for k, v in raw.items() if k not in lists}, **plain)
 
 
-def _strings(row: dict[str, Any], **others: type) -> dict[str, Any]:
-    for name, value in row.items():
-        wanted = others.get(name, str)
-        if type(value) is not wanted:
-            raise TypeError(f"{name} is {type(value).__name__}, wanted {wanted.__name__}")
-    return row
+def _manifest(row: dict[str, Any]) -> Manifest:
+    return Manifest(
+        name=_field(row, "name", str),
+        product=_field(row, "product", str),
+        version=_field(row, "version", str),
+        arch=_field(row, "arch", str),
+        min_glibc=_field(row, "min_glibc", str),
+        server=_field(row, "server", str),
+        loader=_field(row, "loader", str),
+        tls=_field(row, "tls", bool),
+        systemd=_field(row, "systemd", bool),
+        allocator=_field(row, "allocator", str),
+        checked=_field(row, "checked", bool),
+        files=tuple(map(_file, row["files"])),
+        links=tuple((str(link[0]), str(link[1])) for link in row["links"]),
+        interpreters=tuple(map(_interpreter, row["interpreters"])),
+        packages=tuple(map(_package, row["packages"])),
+        signatures=tuple(map(_signature, row["signatures"])),
+        licences=tuple(map(str, row["licences"])),
+        format=_field(row, "format", int),
+    )
+
+
+def _file(row: dict[str, Any]) -> BundledFile:
+    return BundledFile(
+        path=_field(row, "path", str),
+        size=_field(row, "size", int),
+        mode=_field(row, "mode", str),
+        sha256=_field(row, "sha256", str),
+    )
+
+
+def _interpreter(row: dict[str, Any]) -> Interpreter:
+    return Interpreter(path=_field(row, "path", str), offset=_field(row, "offset", int), size=_field(row, "size", int))
+
+
+def _package(row: dict[str, Any]) -> SourcePackage:
+    return SourcePackage(
+        name=_field(row, "name", str),
+        version=_field(row, "version", str),
+        sha256=_field(row, "sha256", str),
+        origin=_field(row, "origin", str),
+    )
+
+
+def _signature(row: dict[str, Any]) -> Signature:
+    return Signature(
+        suite=_field(row, "suite", str),
+        codename=_field(row, "codename", str),
+        date=_field(row, "date", str),
+        valid_until=_field(row, "valid_until", str),
+        release_sha256=_field(row, "release_sha256", str),
+        keyring_sha256=_field(row, "keyring_sha256", str),
+        fingerprints=tuple(map(str, row["fingerprints"])),
+        expired="expired" in row and _field(row, "expired", bool),
+    )
+
+
+def _field(row: dict[str, Any], name: str, wanted: type[_T]) -> _T:
+    if name not in row:
+        raise ValueError(f"{name} is missing")
+    value = row[name]
+    if type(value) is not wanted:
+        raise TypeError(f"{name} is {type(value).__name__}, wanted {wanted.__name__}")
+    return value

@@ -1,0 +1,40 @@
+"""The `kind` of each step in saved plans and in JSON. Users' programs read it, so it stays when a class is renamed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from shardwright.model import plan, security_steps, sentinel_steps, slot_steps
+
+KINDS: Mapping[type[plan.Step], str] = {
+    plan.Configure: "Configure",
+    plan.SetEpoch: "SetEpoch",
+    plan.AddSlots: "AddSlots",
+    plan.RestoreSlots: "RestoreSlots",
+    plan.Meet: "Meet",
+    plan.Replicate: "Replicate",
+    plan.ForceFullResync: "ForceFullResync",
+    plan.CopyFunctions: "CopyFunctions",
+    plan.Failover: "Failover",
+    plan.Forget: "Forget",
+    slot_steps.NameOwner: "NameOwner",
+    slot_steps.CloseSlot: "CloseSlot",
+    slot_steps.FinishSlot: "FinishSlot",
+    slot_steps.MigrateSlots: "MigrateSlots",
+    plan.Reset: "Reset",
+    plan.RewriteAof: "RewriteAof",
+    plan.Restart: "Restart",
+    security_steps.AdmitPassword: "AdmitPassword",
+    security_steps.UsePassword: "UsePassword",
+    security_steps.RetirePassword: "RetirePassword",
+    security_steps.SetUsers: "SetUsers",
+    security_steps.LimitUsers: "LimitUsers",
+    security_steps.LoadCertificate: "LoadCertificate",
+    security_steps.ChangeTls: "ChangeTls",
+    sentinel_steps.Monitor: "Monitor",
+    sentinel_steps.ForgetLost: "ForgetLost",
+    sentinel_steps.TellPassword: "TellPassword",
+    sentinel_steps.StopMonitoring: "StopMonitoring",
+    sentinel_steps.Promote: "Promote",
+    sentinel_steps.Detach: "Detach",
+}
