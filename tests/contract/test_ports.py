@@ -21,11 +21,12 @@ from tests.kit.kubernetes.api_server import ApiServer, api_server
 from shardwright.adapters import run_metadata
 from shardwright.adapters.clock import RealClock
 from shardwright.errors import ObservationError, PlanError
-from shardwright.frontends.pyinfra.shell import PyinfraShell
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.control import lock as host_lock
-from shardwright.platforms.hosts.control.lock import FirstHostLock
+from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.lock import ClusterLock
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.seats import HostAddresses
 from shardwright.platforms.kubernetes.control import lease
 from shardwright.platforms.kubernetes.control.api import Api
@@ -51,7 +52,9 @@ class Locks:
             return FakeLock(self._clusters[cluster], run)
         if self._kind == "lease":
             return LeaseLock(self._api, RealClock(), cluster)
-        return FirstHostLock(ClusterSpec(f"{cluster}-{self._names}", EngineChoice(Product.VALKEY), 3, 0, (HOST,)), None)
+        return ClusterLock(
+            ClusterSpec(f"{cluster}-{self._names}", EngineChoice(Product.VALKEY), 3, 0, (HOST,)), SshConnections()
+        )
 
 
 @pytest.fixture(params=["memory", "lease", "host"])
@@ -111,7 +114,7 @@ def test_a_seat_has_an_address_and_an_unknown_one_is_named(kind: str) -> None:
     assert raised.value.code == "address-unknown"
 
 
-@pytest.mark.parametrize("shell", [PyinfraShell(None), FakeShell({})], ids=["pyinfra", "memory"])
+@pytest.mark.parametrize("shell", [HostShell(SshConnections(), {"h1"}), FakeShell({})], ids=["real", "memory"])
 def test_no_script_runs_on_an_excluded_host(shell: Shell) -> None:
     for run in (shell.read, shell.change):
         with pytest.raises(ObservationError, match="h1") as raised:

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from tests.kit.lab import Lab
 from tests.kit.lab.guest import Guest, NfsServer
+from tests.kit.lab.guest_connections import GuestConnections
 from tests.kit.lab.network import network_of
 
 from shardwright.app.environment import load
@@ -55,7 +56,7 @@ class Host:
 
     def __post_init__(self) -> None:
         environment = load(self.spec)
-        self.host, self.shell = environment.spec.hosts[0], HostShell(self.guest)  # type: ignore[arg-type]
+        self.host, self.shell = environment.spec.hosts[0], HostShell(GuestConnections(self.guest))
         self.access = HostAccess(environment.spec, environment.blueprints, self.shell)
         self.blueprint = environment.blueprints.of(self.host)[ServiceManager.DIRECT]
         self.server = self.blueprint.servers[0]

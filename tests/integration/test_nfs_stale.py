@@ -15,6 +15,7 @@ import redis
 from tests.integration.test_nfs import Host, nfs
 from tests.kit.lab import Lab
 from tests.kit.lab.guest import Guest, NfsServer
+from tests.kit.lab.guest_connections import GuestConnections
 from tests.kit.lab.network import network_of
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
@@ -27,6 +28,7 @@ from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.host_access import HostAccess
 from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.spec.model import HostSpec
@@ -53,13 +55,13 @@ class Patient(HostShell):
     """Runs the scripts of h1 in the guest, and those of h2 here. Looks only at storage and processes, without limits."""
 
     def __init__(self, guest: Guest) -> None:
-        super().__init__(guest)  # type: ignore[arg-type]
+        super().__init__(GuestConnections(guest))
 
     def _run(self, host: HostSpec, boot: str, script: str, seconds: float):  # type: ignore[no-untyped-def]
         lines = [line for line in script.splitlines() if line.startswith("  main) main ")]
         for line in lines:
             script = script.replace(line, "  main) together instances mounts processes; say end ;;")
-        return (super() if host.name == "h1" else HostShell(None))._run(host, boot, script, 5 * seconds)
+        return (super() if host.name == "h1" else HostShell(SshConnections()))._run(host, boot, script, 5 * seconds)
 
 
 @pytest.fixture

@@ -11,121 +11,141 @@ from __future__ import annotations
 import errno
 import logging
 import os
+import platform
 import shlex
 import socket
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from threading import Lock
 from typing import cast
 
 import paramiko
+from paramiko import Channel as Channel
+from paramiko import Transport as Transport
 from paramiko.hostkeys import InvalidHostKey
 
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.seat import Seat
 from shardwright.model.wording import printable
 from shardwright.spec.jump_host import jump_of, through
-from shardwright.spec.model import ClusterSpec, HostSpec
+from shardwright.spec.model import HostSpec
 
 logging.getLogger("paramiko").addHandler(logging.NullHandler())  # it logs tracebacks of errors that it also raises
 
 CONNECT_LIMIT = 15.0
 """Seconds for one ssh connection, login included."""
+KEEPALIVE_SECONDS = 5
+DEAD_PEER_SECONDS = 20
+TCP_RXT_CONNDROPTIME = 0x80
+"""What macOS has in place of `TCP_USER_TIMEOUT`, in seconds. Python has no name for it."""
 PROHIBITED = 1
 """sshd's error code if it forbids forwarding. With any other code, the server does not accept the connection."""
 SHOWN = 60
 """Characters of a damaged line that an error quotes."""
 
 
-class SshTunnels:
-    """Opens streams to the servers of a spec, through one ssh connection per host. Connects on first use."""
+class SessionRefused(ConnectionError):
+    """sshd opens no further session on this connection."""
 
-    def __init__(self, spec: ClusterSpec) -> None:
-        self._hosts = {host.name: host for host in spec.hosts}
-        self._clients: dict[str, paramiko.SSHClient] = {}
-        self._full: list[paramiko.SSHClient] = []
-        """Connections that accept no new session, but still have open ones."""
-        self._locks = {host.name: Lock() for host in spec.hosts}
 
-    def connect(self, seat: Seat, endpoint: Endpoint, timeout: float) -> socket.socket:
-        """Open a stream to `seat` at `endpoint`, through its host.
+def log_in(host: HostSpec) -> Transport:
+    """Open a connection to the host.
 
-        Raises:
-            OSError: the host or its server can't be reached; the text says which and why.
-        """
-        host = self._hosts.get(seat.host)
-        if host is None or host.connect == "@local":
-            return socket.create_connection((endpoint.host, endpoint.port), timeout)
-        return forwarded(self._transport(host), host.name, endpoint, timeout)
+    Raises:
+        OSError: the host can't be reached, has the wrong key, or refuses the login.
+    """
+    try:
+        transport = _login(host).get_transport()
+    except socket.gaierror as error:
+        raise ConnectionError(f"{host.connect}: {error.strerror}") from error
+    except (paramiko.SSHException, EOFError) as error:
+        raise ConnectionError(str(error) or type(error).__name__) from error
+    assert transport is not None
+    keep_alive(transport)
+    return transport
 
-    def run(self, host: HostSpec, words: str, script: str, seconds: float) -> tuple[int, str, str]:
-        """Run a command on a host, with `script` as its input. Return exit code, standard output and standard error.
 
-        Raises:
-            OSError: the host can't be reached, or the command did not end within `seconds`.
-        """
+def keep_alive(transport: Transport) -> None:
+    """Make the connection notice a dead peer, and send small packets at once."""
+    transport.set_keepalive(KEEPALIVE_SECONDS)
+    stream = transport.sock
+    if isinstance(stream, Channel):  # through a jump host
+        keep_alive(stream.get_transport())
+    elif isinstance(stream, socket.socket):
+        with suppress(OSError):  # closed, or not TCP
+            stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if hasattr(socket, "TCP_USER_TIMEOUT"):
+                stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_PEER_SECONDS * 1000)
+            elif platform.system() == "Darwin":
+                stream.setsockopt(socket.IPPROTO_TCP, TCP_RXT_CONNDROPTIME, DEAD_PEER_SECONDS)
+
+
+def start(transport: Transport, command: str, seconds: float) -> Channel:
+    """Start a command in a new session.
+
+    Raises:
+        SessionRefused: see there.
+        OSError: the connection broke, or the host did not answer within `seconds`.
+    """
+    deadline = time.monotonic() + seconds
+    try:
+        channel = transport.open_session(timeout=seconds)
+        limit = threading.Timer(seconds, channel.close)  # `exec_command` has none
+        limit.daemon = True
+        limit.start()
         try:
-            channel = self._session(host, seconds)
-            channel.exec_command(words)
-            channel.makefile_stdin("wb").write(script.encode())
-            channel.shutdown_write()
-            streams = channel.makefile("rb"), channel.makefile_stderr("rb")
-            out, err = (stream.read().decode("utf-8", "replace") for stream in streams)
-            return channel.recv_exit_status(), out, err
-        except TimeoutError as error:
-            raise TimeoutError(
-                f"not finished within {seconds:.0f} s; the command may still be running there"
-            ) from error
-        except (paramiko.SSHException, EOFError) as error:
-            raise ConnectionError(f"ssh to {host.name}: {error}") from error
-
-    def session(self, host: HostSpec, command: str, *, limit: float) -> paramiko.Channel:
-        """Start a program on `host`. Return a channel to its stdin and stdout.
-
-        Each read and each write may take `limit` seconds.
-
-        Raises:
-            OSError: ssh can't connect or start the program; the text says why.
-        """
-        try:
-            channel = self._session(host, limit)
             channel.exec_command(command)
-        except (OSError, EOFError, paramiko.SSHException) as error:
-            raise ConnectionError(f"ssh to {host.name}: {error or type(error).__name__}") from error
-        return channel
+        finally:
+            limit.cancel()
+    except paramiko.ChannelException as error:
+        raise SessionRefused(str(error)) from error
+    except (paramiko.SSHException, EOFError) as error:
+        if time.monotonic() >= deadline:
+            raise TimeoutError(f"no answer within {seconds:g} s") from error
+        raise ConnectionError(str(error) or type(error).__name__) from error
+    return channel
+
+
+class ChannelStream:
+    """Stdin and output of a command. Unlike paramiko's channel, it raises only `OSError`."""
+
+    def __init__(self, channel: Channel, seconds: float) -> None:
+        self._channel = channel
+        channel.set_combine_stderr(True)
+        channel.settimeout(seconds)
+
+    def settimeout(self, value: float | None, /) -> None:
+        """Set the limit for one read or write, in seconds."""
+        self._channel.settimeout(value)
+
+    def recv(self, count: int, /) -> bytes:
+        """Read at most `count` bytes; empty at the end of the output."""
+        with _as_os_error():
+            return self._channel.recv(count)
+
+    def sendall(self, data: bytes, /) -> None:
+        """Write all of `data`."""
+        with _as_os_error():
+            self._channel.sendall(data)
+
+    def shutdown(self, how: int, /) -> None:
+        """See `socket.shutdown`."""
+        with _as_os_error():
+            self._channel.shutdown(how)
 
     def close(self) -> None:
-        """Close all connections."""
-        for client in (*self._clients.values(), *self._full):
-            client.close()
-        self._clients.clear()
-        self._full.clear()
+        """End the session."""
+        with suppress(OSError), _as_os_error():
+            self._channel.close()
 
-    def _session(self, host: HostSpec, limit: float) -> paramiko.Channel:
-        """Open a session on the host. If sshd allows no more on one connection (`MaxSessions`), open another one."""
-        try:
-            channel = self._transport(host).open_session(timeout=limit)
-        except paramiko.ChannelException:
-            with self._locks[host.name]:
-                self._full.append(self._clients.pop(host.name))
-            channel = self._transport(host).open_session(timeout=limit)
-        channel.settimeout(limit)
-        return channel
 
-    def _transport(self, host: HostSpec) -> paramiko.Transport:
-        transport = self.client(host).get_transport()
-        if transport is None:
-            raise ConnectionError(f"ssh to {host.name}: the connection is gone")
-        return transport
-
-    def client(self, host: HostSpec) -> paramiko.SSHClient:
-        """Return the ssh connection to a host. Connects on first use."""
-        with self._locks[host.name]:
-            if host.name not in self._clients:
-                try:
-                    self._clients[host.name] = _login(host)
-                except socket.gaierror as error:
-                    raise ConnectionError(f"ssh to {host.name}: {host.connect}: {error.strerror}") from error
-            return self._clients[host.name]
+@contextmanager
+def _as_os_error() -> Iterator[None]:
+    try:
+        yield
+    except (paramiko.SSHException, EOFError) as error:
+        raise ConnectionError(str(error) or type(error).__name__) from error
 
 
 def forwarded(transport: paramiko.Transport, host: str, endpoint: Endpoint, timeout: float) -> socket.socket:
@@ -145,7 +165,7 @@ def forwarded(transport: paramiko.Transport, host: str, endpoint: Endpoint, time
             )
             raise ConnectionError(text) from error
         raise ConnectionRefusedError(errno.ECONNREFUSED, f"connection refused, through ssh to {host}") from error
-    except paramiko.SSHException as error:
+    except (paramiko.SSHException, EOFError) as error:
         raise ConnectionError(f"ssh to {host}: {error}") from error
     channel.settimeout(timeout)
     return cast(socket.socket, channel)

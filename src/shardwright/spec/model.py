@@ -94,6 +94,7 @@ class Ssh:
     strict_host_key: bool = True
     sudo: bool = True
     jump: str | None = None
+    sudo_password: Secret | None = None
 
 
 @dataclass(frozen=True, slots=True)

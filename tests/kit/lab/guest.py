@@ -182,7 +182,7 @@ class Guest:
         self._end.close()
 
     def run(self, _: object, command: str, stdin: str, seconds: float) -> tuple[int, str, str]:
-        """Run a command as root in the guest: its exit code and output. Like a connection of `SshTunnels`."""
+        """Run a command as root in the guest: its exit code and output."""
         name = self.home / "jobs" / next(self._names)
         Path(f"{name}.in").write_text(stdin, encoding="utf-8")
         Path(f"{name}.new").write_text(f"{command}\n", encoding="utf-8")

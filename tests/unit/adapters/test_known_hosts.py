@@ -8,7 +8,7 @@ import paramiko
 import pytest
 
 from shardwright.adapters import ssh
-from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product, Ssh
+from shardwright.spec.model import HostSpec, Ssh
 
 OTHER = "other ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ0xHcXkVt4kGRgWXz6PTX7Jq3mS8NaZ9rL1eFvYq2bD"
 
@@ -28,6 +28,5 @@ def test_a_damaged_line_is_named(tmp_path: Path) -> None:
     known = tmp_path / "known_hosts"
     known.write_text(f"{OTHER}[10.0.0.1]:2222 ssh-ed25519 AAAA\n")
     host = HostSpec("h1", "127.0.0.1", (7000,), connect="127.0.0.1", ssh=Ssh(port=1, known_hosts=str(known)))
-    tunnels = ssh.SshTunnels(ClusterSpec("tried", EngineChoice(Product.VALKEY), 3, 1, (host,)))
     with pytest.raises(ConnectionError, match="known_hosts has a damaged line; correct or delete it: other ssh-ed"):
-        tunnels.client(host)
+        ssh.log_in(host)

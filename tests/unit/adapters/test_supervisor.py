@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
 
-from shardwright.adapters.ssh import SshTunnels
 from shardwright.app.environment import Environment
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
@@ -19,6 +18,7 @@ from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.bootstrap import CHANGE, COMMAND, script_input
 from shardwright.platforms.hosts.changes.restarts import last_line_script
 from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
 from shardwright.ports import Shell
 from shardwright.spec.load import load_with_warnings
@@ -120,7 +120,7 @@ def test_each_host_restarts_its_own_and_a_failure_has_the_hosts_words(environmen
 def test_the_look_is_real_shell(environment: Environment, tmp_path: Path) -> None:
     """On this machine, where none of these servers runs."""
     local = environment_in(tmp_path, ', connect: "@local"')
-    shell = HostShell(SshTunnels(local.spec))
+    shell = HostShell(SshConnections())
     far = hosts({"h1": look(environment, "h1")})
 
     class Mixed(FakeShell):
@@ -130,9 +130,9 @@ def test_the_look_is_real_shell(environment: Environment, tmp_path: Path) -> Non
     assert {e.host for e in supervised(local, Mixed({})).started()} == {"h1"}
 
 
-def test_a_script_that_did_not_arrive_whole_is_not_run(environment: Environment) -> None:
+def test_a_script_that_did_not_arrive_whole_is_not_run() -> None:
     host = HostSpec("h1", "127.0.0.1", (7000,), connect="@local")
-    shell = HostShell(SshTunnels(environment.spec))
+    shell = HostShell(SshConnections())
     assert "done" in shell.change(host, "echo done", seconds=30).lines
     text = script_input(CHANGE, "echo done\n", sudo=False)
     cut = subprocess.run(["sh", "-c", COMMAND], input=text, capture_output=True, text=True)

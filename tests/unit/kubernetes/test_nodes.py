@@ -17,6 +17,7 @@ from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bundle.archive import describe, read_manifest, write_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.kubernetes.control.make_directories import make_directories
 from shardwright.platforms.kubernetes.control.prepare_nodes import forecast_nodes, prepare_nodes
 from shardwright.platforms.kubernetes.nodes import NodeImage
@@ -111,7 +112,7 @@ def test_a_second_bundle_needs_another_architecture_the_same_version_and_a_shell
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give directories to user 999")
 def test_directories_are_created_once_and_old_data_goes_to_no_other_pod(tmp_path: Path) -> None:
     def make(path: Path, pod: str = "") -> tuple[str, ...]:
-        return make_directories({NODES[0]: [StaticVolume("v", NODES[0], str(path), pod)]}, HostShell(None))
+        return make_directories({NODES[0]: [StaticVolume("v", NODES[0], str(path), pod)]}, HostShell(SshConnections()))
 
     path = tmp_path / "volume"
     assert (make(path), make(path)) == ((f"n1: create the directory {path}",), ())

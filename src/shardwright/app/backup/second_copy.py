@@ -10,7 +10,7 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from shardwright.app.hosts.hosts_over_ssh import connections
+from shardwright.app.hosts.hosts_over_ssh import open_connections
 from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import checksum
 from shardwright.backups.manifest import MANIFEST, SIGNATURE
@@ -115,5 +115,5 @@ def _through_host(
     }
     limit = BandwidthLimit(context.clock, context.bytes_per_second)
     data = limit.paced(archive(folder / name for name in sums), str(to), context.progress)
-    with connections(spec) as tunnels:
-        send_set(to.host, tunnels, variables, data, seconds * (len(commands) + 1))
+    with open_connections([to.host]) as connections:
+        send_set(to.host, connections, variables, data, seconds * (len(commands) + 1))

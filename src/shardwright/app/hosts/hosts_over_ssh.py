@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+import socket
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any
@@ -14,16 +15,15 @@ from shardwright.model.option_words import for_environment
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
-from shardwright.platforms.hosts.control.lock import FirstHostLock
+from shardwright.platforms.hosts.control.connections import Connections
+from shardwright.platforms.hosts.control.lock import ClusterLock
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut
 from shardwright.spec.model import ClusterSpec, HostSpec, Platform, Transport
 
 if TYPE_CHECKING:
-    import socket
-
-    from shardwright.adapters.ssh import SshTunnels
     from shardwright.model.endpoint import Endpoint
     from shardwright.model.report import Finding
     from shardwright.platforms.hosts.control.host_access import HostAccess
@@ -64,12 +64,11 @@ def servers_platform(
         say: called with warnings.
     """
     spec, told = environment.spec, cache(partial(_judge, environment)) if checks_hosts else tuple
-    if spec.transport is Transport.SSH or restart or (lock and spec.hosts[0].connect != "@local"):
+    if spec.transport is Transport.SSH or restart or lock:
         with hosts_platform(environment, lock=lock, restart=restart, say=say) as platform:
             yield replace(platform, told=told, limited=UNSEEN)
     else:
-        made_lock = FirstHostLock(spec, None) if lock else None
-        yield HostsPlatform(lock=made_lock, forecasts=partial(_forecast, environment), told=told, limited=UNSEEN)
+        yield HostsPlatform(forecasts=partial(_forecast, environment), told=told, limited=UNSEEN)
 
 
 @contextmanager
@@ -91,33 +90,39 @@ def hosts_platform(
         seen: what the run already knows about the hosts, if it also updates their files; None: it only works on
             servers.
     """
-    with connections(environment.spec) as tunnels:
+    with open_connections(environment.spec.hosts) as connections:
         made = _platform(
-            tunnels, environment, lock=lock, restart=restart, say=say, starts=seen.starts if seen else None
+            connections, environment, lock=lock, restart=restart, say=say, starts=seen.starts if seen else None
         )
         yield made if seen is None else replace(made, told=lambda: seen.told, limited=seen.left_out, brings_files=True)
 
 
-def forwarded(transport: Any, host: str, endpoint: Endpoint, timeout: float) -> socket.socket:
-    """Open a stream to `endpoint` through `transport`, an ssh connection of paramiko; see `adapters.ssh.forwarded`."""
-    from shardwright.adapters import ssh
-
-    return ssh.forwarded(transport, host, endpoint, timeout)
-
-
 @contextmanager
-def connections(spec: ClusterSpec) -> Iterator[SshTunnels | None]:
-    """Provide ssh connections, made on first use and closed at the end; None if all hosts are this machine."""
-    if all(host.connect == "@local" for host in spec.hosts):
-        yield None
-        return
-    from shardwright.adapters.ssh import SshTunnels  # paramiko is slow to import
+def open_connections(hosts: Sequence[HostSpec] = ()) -> Iterator[Connections]:  # noqa: ARG001 - each call names its host
+    """Provide logins to these hosts. Each is made on first use, and all are closed at the end."""
+    with closing(SshConnections()) as connections:
+        yield connections
 
-    tunnels = SshTunnels(spec)
-    try:
-        yield tunnels
-    finally:
-        tunnels.close()
+
+def through_hosts(
+    spec: ClusterSpec, connections: Connections
+) -> Callable[[Seat, Endpoint, float], socket.socket] | None:
+    """The function that connects to a server through its host; None unless the spec says ``transport: ssh``."""
+    hosts = {host.name: host for host in spec.hosts}
+
+    def connect(seat: Seat, endpoint: Endpoint, seconds: float) -> socket.socket:
+        if seat.host not in hosts:
+            return socket.create_connection((endpoint.host, endpoint.port), seconds)
+        return connections.forward(hosts[seat.host], endpoint, seconds)
+
+    return connect if spec.transport is Transport.SSH else None
+
+
+def keep_alive(transport: Any) -> None:
+    """Make a connection of paramiko notice a dead peer."""
+    from shardwright.adapters import ssh  # paramiko is slow to import
+
+    ssh.keep_alive(transport)
 
 
 def _forecast(environment: Environment) -> tuple[PlaceForecast, ...]:
@@ -172,12 +177,12 @@ def host_access(environment: Environment) -> Iterator[HostAccess]:
     from shardwright.platforms.hosts.control.host_access import HostAccess
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
-    with connections(environment.spec) as tunnels:
-        yield HostAccess(environment.spec, environment.blueprints, HostShell(tunnels))
+    with open_connections(environment.spec.hosts) as connections:
+        yield HostAccess(environment.spec, environment.blueprints, HostShell(connections))
 
 
 def _platform(
-    tunnels: SshTunnels | None,
+    connections: Connections,
     environment: Environment,
     *,
     lock: bool,
@@ -192,15 +197,15 @@ def _platform(
     from shardwright.platforms.hosts.control.host_shell import HostShell
     from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
 
-    spec, shell = environment.spec, HostShell(tunnels)
+    spec, shell = environment.spec, HostShell(connections)
 
     def warn(host: HostSpec, text: str) -> None:
         say(f"{subject(host)}: {text}")
 
     looks = observe_hosts(spec, environment.blueprints, shell)
     return HostsPlatform(
-        connect=tunnels.connect if tunnels and spec.transport is Transport.SSH else None,
-        lock=FirstHostLock(spec, tunnels) if lock else None,
+        connect=through_hosts(spec, connections),
+        lock=ClusterLock(spec, connections) if lock else None,
         prober=ShellProber(spec.hosts, environment.addresses, shell, warn, HostPaths.trust_of(spec)),
         supervisor=HostsSupervisor(shell, looks, starts) if restart else None,
         forecasts=partial(forecast, HostAccess(spec, environment.blueprints, shell)),

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -48,7 +48,7 @@ def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api) -> tuple[s
     nodes, directories = kube.nodes, missing_directories(api, spec)
     if not nodes and not directories:
         return ()
-    with _shell(spec, *nodes, *directories) as shell:
+    with _shell(*nodes, *directories) as shell:
         if not nodes:
             return make_directories(directories, shell)
         labels = node_labels(api)
@@ -64,17 +64,17 @@ def unready_nodes(spec: ClusterSpec, image: NodeImage | None) -> tuple[PlaceFore
     kube = pods_of(spec)
     if not kube.nodes:
         return ()
-    with _shell(spec, *kube.nodes) as shell:
+    with _shell(*kube.nodes) as shell:
         return forecast_nodes(kube.nodes, image, shell, time.time, nfs=_uses_nfs(kube))
 
 
 @contextmanager
-def _shell(spec: ClusterSpec, *hosts: HostSpec) -> Iterator[Shell]:
-    from shardwright.adapters.ssh import SshTunnels  # paramiko is slow to import
+def _shell(*hosts: HostSpec) -> Iterator[Shell]:
+    from shardwright.app.hosts.hosts_over_ssh import open_connections
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
-    with closing(SshTunnels(replace(spec, hosts=hosts))) as tunnels:
-        yield HostShell(tunnels)
+    with open_connections(hosts) as connections:
+        yield HostShell(connections)
 
 
 def _uses_nfs(kube: KubernetesSpec) -> bool:

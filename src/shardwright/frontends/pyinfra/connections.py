@@ -1,34 +1,160 @@
-"""Adds two things to pyinfra's ssh connections: detection of dead peers, and a second connection to a host.
+"""`Connections` over pyinfra's logins, and the host data with which pyinfra logs in as the other verbs do.
 
-sshd may allow only one session on a connection (``MaxSessions 1``), and the lock then uses up the first connection.
+Scripts run in sessions of pyinfra's ssh connection, but not through its `_sudo`, `_env` and upload: these put passwords
+into command lines that every user of the host can read, and files into /tmp.
 """
 
 from __future__ import annotations
 
 import socket
+from collections.abc import Iterable, Mapping
+from itertools import islice
 from typing import Any
 
+from paramiko import Transport
+from pyinfra.api.command import StringCommand
+from pyinfra.api.exceptions import PyinfraError
 from pyinfra.api.host import Host
+from pyinfra.connectors.local import LocalConnector
+from pyinfra.connectors.ssh import SSHConnector
 
-KEEPALIVE_SECONDS = 5
-DEAD_PEER_SECONDS = 20
+from shardwright.app.hosts.hosts_over_ssh import keep_alive
+from shardwright.errors import ObservationError
+from shardwright.frontends.pyinfra import jump
+from shardwright.model.endpoint import Endpoint
+from shardwright.model.secret import Secret
+from shardwright.platforms.hosts.bootstrap import COMMAND
+from shardwright.platforms.hosts.control.connections import Finished, Root, Stream
+from shardwright.platforms.hosts.control.programs import in_background
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
+from shardwright.platforms.hosts.login_errors import failed_login
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.spec.jump_host import jump_of, strictness
+from shardwright.spec.model import HostSpec
+from shardwright.spec.ssh_key import has_passphrase
 
 
-def enable_keepalive(host: Host) -> None:
-    """Makes the host's connection detect a dead peer."""
-    client: Any = getattr(host.connector, "client", None)
-    transport = client.get_transport() if client is not None else None
-    if transport is None:
-        return
-    transport.set_keepalive(KEEPALIVE_SECONDS)
-    if isinstance(transport.sock, socket.socket):
-        transport.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_PEER_SECONDS * 1000)
+def ssh_data(host: HostSpec) -> dict[str, Any]:
+    """The host data for pyinfra's ssh connector; empty for ``@local``."""
+    if host.connect == "@local":
+        return {}
+    ssh = host.ssh
+    data = {
+        "ssh_hostname": host.connect or host.address,
+        "ssh_port": ssh.port,
+        "ssh_strict_host_key_checking": strictness(host),
+        "ssh_connect_retries": 2,
+        "ssh_paramiko_connect_kwargs": {"banner_timeout": 15, "auth_timeout": 15, "channel_timeout": 30},
+        "ssh_user": ssh.user,
+        "ssh_key": ssh.key if ssh.key and not has_passphrase(ssh.key) else None,
+        "ssh_known_hosts_file": ssh.known_hosts,
+        "ssh_config_file": jump.config_file([host]) if jump_of(host) else "",
+    }
+    return {name: value for name, value in data.items() if value}
 
 
-def reconnect(host: Host) -> None:
-    """Opens a new connection to the host for all further commands. The old one stays open for its current users."""
-    connector: Any = host.connector
-    # paramiko closes the connection of a client that is no longer referenced.
-    connector.shardwright_kept = [*getattr(connector, "shardwright_kept", ()), connector.client]
-    connector.connect()
-    enable_keepalive(host)
+class PyinfraConnections(SshConnections):
+    """Uses pyinfra's connection to a host, and opens it if pyinfra has not. `close` leaves it open.
+
+    Args:
+        hosts: pyinfra's hosts, by their names in the spec. Other hosts get a login of their own.
+        arguments: the global arguments of each host, by the same names: `_sudo`, `_sudo_password` and `_env`. Without
+            `_sudo`, the spec decides.
+    """
+
+    def __init__(self, hosts: Mapping[str, Host], arguments: Mapping[str, Mapping[str, Any]]) -> None:
+        super().__init__()
+        self._hosts, self._arguments = hosts, arguments
+        self._replaced: list[object] = []
+        """Clients whose connections are still in use, though their connectors have newer ones."""
+
+    def run(self, host: HostSpec, stdin: Iterable[bytes], seconds: float) -> Finished:
+        """See `Connections.run`. Other connectors than ssh and ``@local`` take a script, but no file."""
+        if not self._has_other_connector(host):
+            return super().run(host, stdin, seconds)
+        script, *files = islice(stdin, 2)
+        if files:
+            raise self._unsupported(host, "stream a file")
+        target = self._hosts[host.name]
+        try:
+            with self._guard(host):
+                target.connect(show_errors=False, raise_exceptions=True)
+        except PyinfraError as error:
+            raise failed_login(host, error) from error
+        command = in_background(lambda: target.run_shell_command(StringCommand(COMMAND), _stdin=script.decode()))
+        ok, output = command.result(seconds)
+        return Finished(int(not ok), output.stdout, output.stderr)
+
+    def stream(self, host: HostSpec, seconds: float) -> Stream:
+        """See `Connections.stream`."""
+        if self._has_other_connector(host):
+            raise self._unsupported(host, "keep a session open")
+        return super().stream(host, seconds)
+
+    def forward(self, host: HostSpec, endpoint: Endpoint, seconds: float) -> socket.socket:
+        """See `Connections.forward`."""
+        if self._has_other_connector(host):
+            raise ConnectionError(self._unsupported(host, "forward connections (transport: ssh)").message)
+        return super().forward(host, endpoint, seconds)
+
+    def _root(self, host: HostSpec) -> Root:
+        arguments = self._arguments.get(host.name, {})
+        variables = {str(name): _text(value) for name, value in (arguments.get("_env") or {}).items()}
+        sudo = arguments.get("_sudo")
+        if not (super()._root(host).sudo if sudo is None else sudo):
+            return Root(variables=variables)
+        password = arguments.get("_sudo_password")
+        if target := self._hosts.get(host.name):
+            prompted = target.connector_data.get("prompted_sudo_password")
+            password = password or target.state.config.SUDO_PASSWORD or prompted
+        return Root(True, Secret(_text(password)) if password else host.ssh.sudo_password, variables)
+
+    def _is_local(self, host: HostSpec) -> bool:
+        if host.name not in self._hosts:
+            return super()._is_local(host)
+        return isinstance(self._hosts[host.name].connector, LocalConnector)
+
+    def _existing(self, host: HostSpec) -> Transport | None:
+        if host.name not in self._hosts:
+            return super()._existing(host)
+        target = self._hosts[host.name]
+        connector: Any = target.connector
+        transport: Transport | None = connector.client.get_transport() if target.connected else None
+        if transport is None or not transport.is_authenticated():
+            return None
+        if transport is not self._current.get(host.name):
+            keep_alive(transport)
+            self._current[host.name] = transport
+        return transport
+
+    def _log_in(self, host: HostSpec) -> Transport:
+        if host.name not in self._hosts:
+            return super()._log_in(host)
+        target = self._hosts[host.name]
+        connector: Any = target.connector
+        try:
+            if target.connected:
+                self._replaced.append(connector.client)
+                connector.connect()
+            else:
+                target.connect(show_errors=False, raise_exceptions=True)
+        except PyinfraError as error:
+            raise ConnectionError(str(error)) from error
+        transport = self._existing(host)
+        if transport is None:
+            raise ConnectionError("the connection closed after the login")
+        return transport
+
+    def _has_other_connector(self, host: HostSpec) -> bool:
+        target = self._hosts.get(host.name)
+        return target is not None and not isinstance(target.connector, SSHConnector | LocalConnector)
+
+    def _unsupported(self, host: HostSpec, action: str) -> ObservationError:
+        connector = type(self._hosts[host.name].connector).__name__
+        text = f"{subject(host)}: pyinfra's {connector} can't {action}"
+        return ObservationError("connector-unsupported", text, hint="reach this host by ssh, or as @local")
+
+
+def _text(value: Any) -> str:
+    """The text of an argument, which may be pyinfra's `HiddenValue`."""
+    return str(value.unmask() if hasattr(value, "unmask") else value)

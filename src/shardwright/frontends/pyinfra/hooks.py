@@ -18,17 +18,15 @@ from pathlib import Path
 from typing import Any
 
 import gevent
-from paramiko import BadHostKeyException
 from pyinfra.api.host import Host
 from pyinfra.api.state import BaseStateCallback, State
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
-from shardwright.frontends.pyinfra import connections, option_checks
+from shardwright.frontends.pyinfra import option_checks
 from shardwright.frontends.pyinfra.run_state import Run
 from shardwright.model.wording import printable
-from shardwright.platforms.hosts.login_errors import host_key_changed, login_error
+from shardwright.platforms.hosts.login_errors import failed_login
 from shardwright.report import ledger
-from shardwright.spec.model import HostSpec
 
 
 def install(state: State, run: Run, ended: Callable[[Run], None]) -> None:
@@ -156,21 +154,12 @@ class _Connecting(BaseStateCallback):
     def __init__(self, run: Run) -> None:
         self.run = run
 
-    def host_connect(self, state: State, host: Host) -> None:  # type: ignore[override]  # noqa: ARG002 - pyinfra's
-        connections.enable_keepalive(host)
-
     def host_connect_error(  # type: ignore[override]
         self,
-        state: State,  # noqa: ARG002 - pyinfra's
+        state: State,
         host: Host,
         error: Exception,
     ) -> None:
         result = self.run.hosts[host.data.shardwright_host]
-        result.errors = (_connect_error(result.spec, error),)
-
-
-def _connect_error(host: HostSpec, error: Exception) -> ShardwrightError:
-    cause = error.__context__
-    if isinstance(cause, BadHostKeyException):
-        return host_key_changed(host, found=cause.key.fingerprint, known=cause.expected_key.fingerprint)
-    return login_error(host, str(error))
+        if state.is_host_in_limit(host):
+            result.errors = (failed_login(result.spec, error),)

@@ -16,15 +16,13 @@ from pyinfra.context import ctx_state
 from shardwright.app import environment
 from shardwright.app.project import find_environment
 from shardwright.errors import Problem, ShardwrightError, SpecError, unchanged
-from shardwright.frontends.pyinfra import hooks, jump, pyinfra_speedups, run_state, spinner
+from shardwright.frontends.pyinfra import hooks, pyinfra_speedups, run_state, spinner
+from shardwright.frontends.pyinfra.connections import ssh_data
 from shardwright.frontends.pyinfra.record import command_of, record_failure
 from shardwright.report.closed_pipe import outlive_readers
-from shardwright.spec.jump_host import jump_of, strictness
 from shardwright.spec.model import HostSpec
-from shardwright.spec.ssh_key import has_passphrase
 
 CONNECT_SECONDS = 10
-CONNECT_RETRIES = 2
 
 Hosts = list[tuple[str, dict[str, Any]]]
 
@@ -98,9 +96,7 @@ def hosts(loaded: environment.Environment) -> Hosts:
         hint = "put all instances of this machine into one host, with several ports"
         wanted = "one host with connect: @local"
         raise SpecError([Problem("several-local-hosts", "hosts", found, wanted, hint)], file=str(loaded.path))
-    behind = [h for h in loaded.spec.hosts if jump_of(h) and h not in local]
-    ssh_config = jump.config_file(behind) if behind else ""
-    return [("@local" if h in local else h.name, _data(loaded.path, h, ssh_config)) for h in loaded.spec.hosts]
+    return [("@local" if h in local else h.name, _data(loaded.path, h)) for h in loaded.spec.hosts]
 
 
 def _refuse_missing_keys(loaded: environment.Environment) -> None:
@@ -116,24 +112,5 @@ def _refuse_missing_keys(loaded: environment.Environment) -> None:
     raise SpecError(missing, file=str(loaded.path))
 
 
-def _data(path: Path, host: HostSpec, ssh_config: str) -> dict[str, Any]:
-    data: dict[str, Any] = {"shardwright_host": host.name, "shardwright_spec": str(path)}
-    if host.connect == "@local":
-        return data
-    ssh = host.ssh
-    data |= {
-        "ssh_hostname": host.connect or host.address,
-        "ssh_port": ssh.port,
-        "ssh_strict_host_key_checking": strictness(host),
-        "ssh_connect_retries": CONNECT_RETRIES,
-        "ssh_paramiko_connect_kwargs": {"banner_timeout": 15, "auth_timeout": 15, "channel_timeout": 30},
-    }
-    optional = {
-        "ssh_user": ssh.user,
-        "ssh_key": ssh.key
-        if ssh.key and not has_passphrase(ssh.key)
-        else None,  # otherwise use the agent: pyinfra would ask for the passphrase
-        "ssh_known_hosts_file": ssh.known_hosts,
-        "ssh_config_file": ssh_config if jump_of(host) else "",
-    }
-    return data | {name: value for name, value in optional.items() if value}
+def _data(path: Path, host: HostSpec) -> dict[str, Any]:
+    return {"shardwright_host": host.name, "shardwright_spec": str(path), **ssh_data(host)}

@@ -18,7 +18,6 @@ from shardwright.app.hosts import nodes_conf_copies
 from shardwright.app.hosts.configure_host import apply_changes as bringing
 from shardwright.app.hosts.configure_host import inspect_host
 from shardwright.errors import ShardwrightError, merged
-from shardwright.frontends.pyinfra.lock import PyinfraLock
 from shardwright.frontends.pyinfra.run_state import HostResult, Run, current_host, run_of
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_environment
@@ -33,6 +32,7 @@ from shardwright.platforms.hosts.changes.removal import (
     running_servers,
     unused_certificates,
 )
+from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
@@ -47,7 +47,7 @@ def lock() -> Commands:
     run, result = _of(state, host)
     if not state.is_executing or host is not first_host(state, run):
         return
-    run.lock = PyinfraLock(state, run)
+    run.lock = ClusterLock(run.environment.spec, run.connections)
     try:
         warned = run.lock.take()
     except ShardwrightError as error:

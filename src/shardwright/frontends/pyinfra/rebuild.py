@@ -10,7 +10,6 @@ from shardwright.app.restore.rebuild_pods import fill_pods
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.pyinfra.operations import Commands, fail, first_host, preview_errors, succeed
 from shardwright.frontends.pyinfra.run_state import current_host, run_of
-from shardwright.frontends.pyinfra.shell import PyinfraShell
 from shardwright.platforms.hosts.control.seed_files import SeedFiles
 
 
@@ -49,7 +48,7 @@ def fill() -> Commands:
         if not run.hosts:
             fill_pods(run.rebuild, run.options, run.session.progress)
         elif not run.rebuild.complete:
-            files = SeedFiles(run.access, [*run.hosts.values()], PyinfraShell(state).upload, run.require_lock)
+            files = SeedFiles(run.access, [*run.hosts.values()], run.shell.upload, run.require_lock)
             rebuilding.fill(run.session, run.rebuild, files)
         run.use(run.rebuild.opening)
     except ShardwrightError as error:

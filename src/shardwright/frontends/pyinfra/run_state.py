@@ -20,11 +20,11 @@ from pyinfra.api.state import State
 from pyinfra.context import ctx_host, ctx_state
 
 from shardwright.app.environment import Environment
+from shardwright.app.hosts.hosts_over_ssh import through_hosts
 from shardwright.app.run_and_record import Done
 from shardwright.app.session import Options, Session
 from shardwright.errors import ShardwrightError
-from shardwright.frontends.pyinfra.shell import PyinfraShell
-from shardwright.frontends.pyinfra.tunnels import through_ssh
+from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
@@ -34,13 +34,14 @@ from shardwright.platforms.hosts.control.bus_prober import ShellProber
 from shardwright.platforms.hosts.control.compare import merged_drift
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.host_fault import HostFault
+from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.state.host_findings import HostSummary, host_notes
 from shardwright.platforms.platform import Platform
 from shardwright.ports import Fault, Lock
 from shardwright.report import terminal
-from shardwright.spec.model import HostSpec, Transport
+from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
     from shardwright.app.backup.create import BackupOptions
@@ -121,9 +122,21 @@ class Run:
             self.lock.require()
 
     @cached_property
+    def connections(self) -> PyinfraConnections:
+        """The logins to the hosts."""
+        return PyinfraConnections({h.data.shardwright_host: h for h in self.state.inventory} if self.state else {}, {})
+
+    @cached_property
+    def shell(self) -> HostShell:
+        """Runs scripts on the hosts within `--limit`."""
+        state = self.state
+        included = {h.data.shardwright_host for h in state.inventory if state.is_host_in_limit(h)} if state else set()
+        return HostShell(self.connections, self.hosts.keys() - included)
+
+    @cached_property
     def access(self) -> HostAccess:
         """Access to the hosts."""
-        return HostAccess(self.environment.spec, self.environment.blueprints, PyinfraShell(self.state))
+        return HostAccess(self.environment.spec, self.environment.blueprints, self.shell)
 
     @cached_property
     def session(self) -> Session:
@@ -153,9 +166,8 @@ class Run:
     def _hosts(self) -> Platform:
         spec, shell = self.environment.spec, self.access.shell
         trust = HostPaths.trust_of(spec)
-        by_ssh = self.state if spec.transport is Transport.SSH else None
         return HostsPlatform(
-            connect=through_ssh(by_ssh) if by_ssh is not None else None,
+            connect=through_hosts(spec, self.connections),
             prober=ShellProber(spec.hosts, self.environment.addresses, shell, self._bus_not_probed, trust),
             supervisor=HostsSupervisor(shell, self._looks),
             told=self._told,

@@ -13,9 +13,11 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
 
 from shardwright.model.script_output import Output
+from shardwright.model.secret import Secret
 
 COMMAND = """sh -c 'IFS= read -r boot && eval "$(printf %b "$boot")"' shardwright"""
 """The command line of everything that we run on a host.
@@ -29,24 +31,39 @@ BEGINS = "shardwright begins"
 COMPLETE = "#complete"
 """The last line of a script. If it is missing, the script did not arrive completely."""
 
-AS_ROOT = """
+NO_SUDO = "sudo-refused\t"
+"""Starts the first line of the output if sudo is refused. The script then runs as the login user."""
+
+REJECTED = "sudo-rejected\t"
+"""Starts the only line of the output if sudo does not accept the password."""
+
+AS_ROOT = r"""
 export LC_ALL=C
-root=
-if [ "$1" = sudo ] && [ "$(id -u)" != 0 ]; then
-  if refusal=$(sudo -n true 2>&1 </dev/null); then root='sudo -n -H'
-  else printf 'sudo-refused\\t%s\\n' "$(printf %s "$refusal" | tr '\\n\\t' '  ')"; fi
+unset sudo_password refused
+as_root() { exec "$@"; }
+refuse() { refused=yes; printf 'sudo-%s\t%s\n' "$1" "$(printf %s "$refusal" | tr '\n\t' '  ')"; }
+if [ "$1" = password ]; then IFS= read -r sudo_password; fi
+if [ "$1" = plain ] || [ "$(id -u)" = 0 ]; then :
+elif refusal=$(sudo ${sudo_password+-k} -n sh -c : 2>&1 </dev/null); then as_root() { exec sudo -n -H "$@"; }
+elif [ "$1" = sudo ]; then refuse refused
+elif refusal=$(printf '%s\n' "$sudo_password" | sudo -k -S -p '' sh -c : 2>&1); then
+  as_root() { { printf '%s\n' "$sudo_password"; exec cat; } | sudo -k -S -p '' -H "$@"; exit; }
+else refuse rejected; exit 95
 fi
 """
-READ = AS_ROOT + "exec $root sh -c 'eval \"$(cat)\"'"
-"""The script is not an argument of sudo, because sudo logs its arguments on the host."""
+"""Defines `as_root COMMAND...`, which does not return. `$1` is ``plain``, ``sudo`` or ``password``.
 
-UPLOAD = AS_ROOT + 'exec $root sh -c "$2"'
-"""The script is an argument here, because stdin carries a file."""
+A password is the next line of stdin. It is first tried alone: after a wrong one, sudo would take the lines of the script
+for further tries, and if sudo needs none, the script would get it. `-k` makes both calls independent of sudo's cache.
+"""
+
+READ = AS_ROOT + "as_root sh -c 'eval \"$(cat)\"'"
+"""The script is not an argument of sudo, because sudo logs its arguments on the host."""
 
 CHANGE = (
     AS_ROOT
     + """
-exec $root sh -c '
+as_root sh -c '
 umask 077
 base=${XDG_RUNTIME_DIR:-${TMPDIR:-/tmp}}
 if [ "$(id -u)" = 0 ] && [ -d /run ] && [ -w /run ]; then base=/run; fi
@@ -72,21 +89,68 @@ sh "$work/script" "$work" </dev/null 9>&-
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f\U00010000-\U0010ffff]")
 
 
+@dataclass(slots=True)
+class Root:
+    """How scripts become root on a host.
+
+    Attributes:
+        sudo: whether to use sudo if the login user is not root.
+        password: for sudo, if it asks for one.
+        variables: environment variables for the scripts.
+        rejection: what sudo said when it rejected the password. It is not tried again: that could lock the account.
+    """
+
+    sudo: bool = False
+    password: Secret | None = None
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False)
+    rejection: str = field(default="", compare=False)
+
+    def is_rejected(self, line: str) -> bool:
+        """Whether this line of output says that sudo has rejected the password. If so, remembers it."""
+        if line.startswith(REJECTED):
+            self.rejection = " ".join(line.removeprefix(REJECTED).split()) or "no reason given"
+        return line.startswith(REJECTED)
+
+
 def boot_line(boot: str, *arguments: str) -> str:
     """The first line for `COMMAND`: it runs `boot` with these arguments."""
-    text = f"set -- {shlex.join(arguments)}\nprintf '\\n{BEGINS}\\n'\n{boot}"
-    return text.replace("\\", "\\\\").replace("\n", "\\n") + "\n"
+    return _one_line(f"set -- {shlex.join(arguments)}\nprintf '\\n{BEGINS}\\n'\n{boot}")
+
+
+def root_input(boot: str, root: Root, script: str = "") -> str:
+    """The stdin for `COMMAND`.
+
+    Args:
+        boot: `READ`, `CHANGE` for a script that ends with `COMPLETE`, or other text that starts with `AS_ROOT`.
+        root: how to become root.
+        script: the script that `boot` runs.
+    """
+    if not root.sudo or root.password is None:
+        start = boot_line(boot, "sudo" if root.sudo else "plain")
+    else:
+        password = root.password.reveal().partition("\n")[0]  # sudo reads one line; the script must not get the rest
+        start = f"{boot_line(boot, 'password')}{password}\n"
+    return start + _exports(root) + script if script else start
 
 
 def script_input(boot: str, script: str, *, sudo: bool) -> str:
-    """The complete stdin for `COMMAND`.
+    """`root_input` without a password or variables."""
+    return root_input(boot, Root(sudo), script)
 
-    Args:
-        boot: `READ`, or `CHANGE` for a script that ends with `COMPLETE`.
-        script: the script that `boot` runs.
-        sudo: use sudo to become root if the login user is not root.
-    """
-    return boot_line(boot, "sudo" if sudo else "plain") + script
+
+def upload_input(script: str, root: Root) -> str:
+    """The start of the stdin for `COMMAND`. All that follows is the input of `script`."""
+    return root_input(f"{AS_ROOT}as_root {COMMAND}", root) + _one_line(_exports(root) + script)
+
+
+def _exports(root: Root) -> str:
+    """Sets the variables after sudo, which would drop them. Our parsers need the C locale."""
+    words = [f"{name}={value}" for name, value in root.variables.items()]
+    return f"export {shlex.join(words)} LC_ALL=C\n" if words else ""
+
+
+def _one_line(text: str) -> str:
+    return text.replace("\\", "\\\\").replace("\n", "\\n") + "\n"
 
 
 def read_output(ok: bool, lines: Iterable[str], errors: Iterable[str]) -> tuple[Output, bool]:

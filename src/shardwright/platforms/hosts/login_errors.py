@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from typing import Any
 
 from shardwright.errors import ObservationError
 from shardwright.platforms.hosts.script_errors import subject
@@ -45,6 +46,16 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
             hint=f"ssh-add {key}, then run again; in CI, use a key without a passphrase. If the agent has the key: {check}",
         )
     return ObservationError("ssh-refused", f"{subject(host)}: {said}", hint=check)
+
+
+def failed_login(host: HostSpec, error: BaseException) -> ObservationError:
+    """`login_error` for an exception of paramiko or pyinfra, with the fingerprints of a changed host key."""
+    cause: Any = error
+    while cause is not None:
+        if hasattr(cause, "expected_key"):
+            return host_key_changed(host, found=cause.key.fingerprint, known=cause.expected_key.fingerprint)
+        cause = cause.__cause__ or cause.__context__
+    return login_error(host, str(error))
 
 
 def quoted(words: str) -> str:

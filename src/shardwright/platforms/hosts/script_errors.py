@@ -44,6 +44,16 @@ def sudo_rule(user: str, said: str) -> str:
     return f"put into /etc/sudoers.d/shardwright: {rule}"
 
 
+def password_rejected(host: HostSpec, words: str) -> ObservationError:
+    """The error for a sudo that got a password, and refused. `words` are sudo's."""
+    user = host.ssh.user or "the user"
+    text = f"{subject(host)}: sudo does not let {user} become root with the given password ({words})"
+    if "tty" in words:
+        return ObservationError("sudo-refused", text, hint=sudo_rule(user, words))
+    hint = "correct the password (ssh.sudo_password, or pyinfra's _sudo_password); to try it: ssh -t HOST sudo true"
+    return ObservationError("sudo-refused", text, hint=hint)
+
+
 def change_error(host: HostSpec, failure: Failure, security: Security) -> ApplyError:
     """The error for a failed change. Passwords in the output of the failed command are masked."""
     doing = failure.change.text if failure.change else "a batch of changes"

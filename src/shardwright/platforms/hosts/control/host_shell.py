@@ -1,55 +1,72 @@
-"""`HostShell`: runs scripts on hosts over ssh, or on this machine for ``@local``. Uses sudo if the spec says so."""
+"""`HostShell`: runs scripts on hosts, for every front end."""
 
 from __future__ import annotations
 
-import subprocess
-from typing import TYPE_CHECKING
+from collections.abc import Container, Iterable
+from itertools import chain
 
 from shardwright.errors import ObservationError
 from shardwright.model.script_output import Output
-from shardwright.platforms.hosts.bootstrap import CHANGE, COMMAND, COMPLETE, READ, script_input
-from shardwright.platforms.hosts.login_errors import login_error
-from shardwright.platforms.hosts.script_errors import require_run
+from shardwright.platforms.hosts import bootstrap
+from shardwright.platforms.hosts.control.connections import Connections
+from shardwright.platforms.hosts.script_errors import password_rejected, require_run, subject
 from shardwright.spec.model import HostSpec
-
-if TYPE_CHECKING:
-    from shardwright.adapters.ssh import SshTunnels
 
 
 class HostShell:
-    """`ports.Shell` over the connections of `tunnels`, which is None if all hosts are ``@local``."""
+    """`ports.Shell` and `ports.Upload`.
 
-    def __init__(self, tunnels: SshTunnels | None) -> None:
-        self._tunnels = tunnels
+    Args:
+        connections: the logins of the front end.
+        left_out: names of the hosts on which no script may run (``--limit``).
+    """
+
+    def __init__(self, connections: Connections, left_out: Container[str] = ()) -> None:
+        self._connections, self._left_out = connections, left_out
 
     def read(self, host: HostSpec, script: str, *, seconds: float) -> Output:
         """See `ports.Shell.read`."""
-        return self._run(host, READ, script, seconds)
+        return self._run(host, bootstrap.READ, script, seconds)
 
     def change(self, host: HostSpec, script: str, *, seconds: float) -> Output:
         """See `ports.Shell.change`."""
-        return self._run(host, CHANGE, f"{script}\n{COMPLETE}", seconds)
+        return self._run(host, bootstrap.CHANGE, f"{script}\n{bootstrap.COMPLETE}", seconds)
+
+    def upload(self, host: HostSpec, script: str, parts: Iterable[bytes], *, seconds: float) -> Output:
+        """See `ports.Upload`."""
+        root = self._root(host)
+        return self._send(host, root, chain([bootstrap.upload_input(script, root).encode()], parts), seconds)
 
     def _run(self, host: HostSpec, boot: str, script: str, seconds: float) -> Output:
+        root = self._root(host)
+        return self._send(host, root, [bootstrap.root_input(boot, root, script).encode()], seconds)
+
+    def _root(self, host: HostSpec) -> bootstrap.Root:
+        if host.name in self._left_out:
+            text = f"{host.name} is not part of this run (--limit)"
+            raise ObservationError("host-left-out", text, hint="run it again without --limit")
+        root = self._connections.root(host)
+        if root.rejection:
+            raise password_rejected(host, root.rejection)
+        return root
+
+    def _send(self, host: HostSpec, root: bootstrap.Root, stdin: Iterable[bytes], seconds: float) -> Output:
         try:
-            if self._tunnels is None or host.connect == "@local":
-                code, out, err = _here(script_input(boot, script, sudo=False), seconds)
-            else:
-                code, out, err = self._tunnels.run(
-                    host, COMMAND, script_input(boot, script, sudo=host.ssh.sudo), seconds
-                )
+            code, stdout, stderr = self._connections.run(host, stdin, seconds)
         except TimeoutError as error:
-            raise ObservationError("host-too-slow", str(error), hint="check the host's load and network") from error
+            raise ObservationError(
+                "host-too-slow",
+                f"{subject(host)}: not finished after {seconds:g} s; the step may still finish there",
+                hint="check the host's load and network, then run again: it skips what is already done",
+            ) from error
         except OSError as error:
-            raise login_error(host, str(error)) from error
-        return require_run(host, code == 0, out.splitlines(), err.splitlines())
-
-
-def _here(text: str, seconds: float) -> tuple[int, str, str]:
-    try:
-        done = subprocess.run(
-            ["sh", "-c", COMMAND], input=text, capture_output=True, text=True, timeout=seconds, check=False
-        )
-    except subprocess.TimeoutExpired as error:
-        raise TimeoutError(f"no end within {seconds:.0f} s; the command may still be running there") from error
-    return done.returncode, done.stdout, done.stderr
+            raise ObservationError(
+                "connection-lost",
+                f"{subject(host)}: the connection broke "
+                f"({str(error) or type(error).__name__}); the step may or may not have finished",
+                hint="run again: it skips what is already done",
+            ) from error
+        output = require_run(host, code == 0, stdout.splitlines(), stderr.splitlines())
+        if output.lines and root.is_rejected(output.lines[0]):
+            raise password_rejected(host, root.rejection)
+        return output

@@ -1,131 +1,97 @@
 """The lock that prevents two runs from changing one cluster at the same time.
 
-It is a `flock` on the first host of the spec. A process there holds it as long as its connection to this run is open.
-When this run ends, even by SIGKILL, the connection closes and the lock is free. If the network fails without closing
-the connection, the missing heartbeat frees the lock. The host answers each heartbeat, so a run notices that it has lost
-the lock, and stops before its next phase, or its next change of a host.
+It is a `flock` on each of the three hosts with the lowest addresses. A run takes all that it can reach, and is refused
+if another run holds any of them. Two runs that each reach a majority therefore exclude each other. A run that reaches
+fewer only warns, because it may be the one that replaces the dead hosts. The first host of the spec is locked too:
+earlier releases lock only that one.
 
-The lock file names its owner, so that a rejected run can say which run is active. Deploys and `shardwright apply` take
-the same lock: a deploy through pyinfra's connection, `apply` through its own.
+A process on the host holds its `flock` as long as its connection to this run is open. When this run ends, even by
+SIGKILL, the connection closes and the lock is free. If the network fails without closing the connection, the missing
+heartbeat frees the lock. The host answers each heartbeat, so a run notices that it has lost the lock, and stops before
+its next phase, or its next change of a host.
 """
 
 from __future__ import annotations
 
+import ipaddress
 import os
-import socket
-import subprocess
+import secrets
+import shlex
 import threading
 import time
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import Protocol
+from dataclasses import dataclass
+from enum import Enum, auto
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.hosts.bootstrap import BEGINS, COMMAND, boot_line
-from shardwright.platforms.hosts.script_errors import sudo_rule
+from shardwright.model.wording import printable
+from shardwright.platforms.hosts.bootstrap import AS_ROOT, BEGINS, NO_SUDO, Root, root_input
+from shardwright.platforms.hosts.control.connections import Connections, Stream
+from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.script_errors import password_rejected, subject
 from shardwright.spec.model import ClusterSpec, HostSpec
 
+VOTERS = 3
 HEARTBEAT_SECONDS = 5
 SILENCE_SECONDS = 60
 ANSWER_SECONDS = 30
 _TRIES = 5
 _NOISE = 1000
 """How many lines of a login shell's own output to skip."""
+_ANSWER = "lock\t"
 
+# The first line of the file names the run that holds it. By the second, a run finds that two hosts are one machine.
 _HOLD = r"""
 export LC_ALL=C
+answer() { printf 'lock\t%s\n' "$1"; }
 base=/run
 if [ "$(id -u)" != 0 ] || [ ! -w /run ]; then base=${XDG_RUNTIME_DIR:-/tmp}; fi
 lock=$base/shardwright-deploy-$1.lock
-command -v flock >/dev/null || { echo missing; exit 0; }
+command -v flock >/dev/null || { answer "flock is missing"; exit 0; }
 umask 022
-exec 9>>"$lock" || { echo unwritable; exit 0; }
+touch "$lock" && [ -w "$lock" ] || { answer "$lock can't be written"; exit 0; }
+exec 9>>"$lock"
 tries=$3
 until flock -n 9; do
+  if [ "$(tail -n 1 "$lock")" = "$5" ]; then answer shared; exit 0; fi
   tries=$((tries - 1))
-  if [ $tries -le 0 ]; then echo "busy $(head -n 1 "$lock")"; exit 0; fi
+  if [ $tries -le 0 ]; then answer "busy $(head -n 1 "$lock")"; exit 0; fi
   sleep 1
 done
-printf '%s\n' "$2" >"$lock"
-echo held
+printf '%s\n' "$2" "$5" >"$lock"
+answer held
 while [ -n "$(timeout "$4" dd bs=1 count=1 2>/dev/null)" ]; do printf .; done
 : >"$lock"
 """
-_AS_ROOT = r"""
-if [ "$(id -u)" = 0 ]; then exec "$@"; fi
-said=$(sudo -n true 2>&1 </dev/null) || { echo "refused $(id -un): $said" | head -n 1; exit 0; }
-exec sudo -n -H "$@"
-"""
 
 
-class Stream(Protocol):
-    """Stdin and stdout of the process that holds the lock: a socket, or an ssh channel."""
-
-    def settimeout(self, value: float | None, /) -> None:
-        """Set the limit for one read or write, in seconds."""
-
-    def recv(self, count: int, /) -> bytes:
-        """Read at most `count` bytes; empty at the end of the output."""
-
-    def sendall(self, data: bytes, /) -> None:
-        """Write all of `data`."""
-
-    def close(self) -> None:
-        """Close the connection, which ends the process."""
+class _Result(Enum):
+    HELD = auto()
+    SHARED = auto()
+    """This run holds the same file under another host's name."""
+    BUSY = auto()
+    SILENT = auto()
+    """Our script started, but did not answer."""
+    IMPOSSIBLE = auto()
 
 
-class Sessions(Protocol):
-    """Runs a program on a host over ssh."""
+class _Heartbeat:
+    """Keeps the `flock` on one host until `stop`, or until this process ends."""
 
-    def session(self, host: HostSpec, command: str, *, limit: float) -> Stream:
-        """Start `command` and return its stdin and stdout. Raises `OSError` if ssh can't connect."""
-
-
-class HeldLock:
-    """The lock. It is held until `release`, or until this process ends.
-
-    `noise` is what a login shell printed instead of an answer.
-    """
-
-    def __init__(self, stream: Stream, program: str, process: subprocess.Popen[bytes] | None = None) -> None:
-        """Send `program` (from `lock_program`) through `stream` to `bootstrap.COMMAND`, which runs at its other end."""
-        self._stream, self._process = stream, process
+    def __init__(self, stream: Stream) -> None:
+        self._stream = stream
         self._over = threading.Event()
         self._answered = time.monotonic()
         """Send time of the last answered heartbeat."""
-        self.noise = ""
-        stream.settimeout(ANSWER_SECONDS)
-        with suppress(OSError):  # then `answer` finds no answer
-            stream.sendall(program.encode())
+        stream.settimeout(SILENCE_SECONDS)
+        threading.Thread(target=self._beat, name="lock", daemon=True).start()
 
-    def answer(self) -> str:
-        """The first line that the program prints; empty if none arrives in time."""
-        said: list[str] = []
-        while len(said) < _NOISE and (line := self._line()):
-            if line.strip() == BEGINS:
-                return self._line().strip()
-            said.append(line.strip())
-        self.noise = " ".join(filter(None, said))[-300:]
-        return ""
-
-    def _line(self) -> str:
-        """The next line. It may be incomplete at the end of the output, or if the rest doesn't arrive in time."""
-        line = b""
+    def _beat(self) -> None:
         with suppress(OSError):
-            while not line.endswith(b"\n") and (part := self._stream.recv(1)):
-                line += part
-        return line.decode(errors="replace")
-
-    def start_heartbeat(self) -> None:
-        """Start to send the heartbeat that keeps the lock."""
-        self._answered = time.monotonic()
-        self._stream.settimeout(SILENCE_SECONDS)
-        threading.Thread(target=self._heart, name="lock", daemon=True).start()
-
-    def _heart(self) -> None:
-        with suppress(OSError):
-            while not self._is_lost():
+            while self.is_alive():
                 sent = time.monotonic()
                 self._stream.sendall(b".")
                 if not self._stream.recv(1):
@@ -134,52 +100,173 @@ class HeldLock:
                 self._over.wait(HEARTBEAT_SECONDS)
         self._over.set()
 
-    def _is_lost(self) -> bool:
-        return self._over.is_set() or time.monotonic() - self._answered > SILENCE_SECONDS
+    def is_alive(self) -> bool:
+        return not self._over.is_set() and time.monotonic() - self._answered <= SILENCE_SECONDS
+
+    def stop(self) -> None:
+        self._over.set()
+        self._stream.close()
+
+
+@dataclass(frozen=True, slots=True)
+class _Attempt:
+    """What came of locking one host. `reason` starts with the host's name."""
+
+    host: HostSpec
+    result: _Result
+    reason: str = ""
+    heartbeat: _Heartbeat | None = None
+
+
+def voters(spec: ClusterSpec) -> tuple[HostSpec, ...]:
+    """The hosts of which a run must lock a majority. Their order in the spec does not matter."""
+
+    def rank(host: HostSpec) -> tuple[int, int, str]:
+        address = ipaddress.ip_address(host.address)
+        return address.version, int(address), host.name
+
+    return tuple(sorted(spec.hosts, key=rank)[:VOTERS])
+
+
+def lock_hosts(spec: ClusterSpec) -> tuple[HostSpec, ...]:
+    """All hosts that a run locks, whatever ``--limit`` says."""
+    hosts = voters(spec)
+    return hosts if spec.hosts[0] in hosts else (*hosts, spec.hosts[0])
+
+
+class ClusterLock:
+    """`ports.Lock` on the hosts of a cluster."""
+
+    def __init__(self, spec: ClusterSpec, connections: Connections) -> None:
+        self._spec, self._connections = spec, connections
+        self._voters = voters(spec)
+        self._majority = len(self._voters) // 2 + 1
+        self._attempts: list[_Attempt] = []
+
+    def take(self) -> tuple[Finding, ...]:
+        """See `ports.Lock.take`. The warning ``no-lock`` means that no host is locked.
+
+        Raises:
+            ObservationError: ``lock-failed``.
+        """
+        token = secrets.token_hex(8)
+        self._attempts = run_parallel(lambda host: self._attempt(host, token, tries=1), lock_hosts(self._spec))
+        try:
+            if self._with(_Result.BUSY):
+                self._take_in_order()
+            return self._warnings()
+        except BaseException:
+            self.release()
+            raise
 
     def require(self) -> None:
-        """See `ports.Lock.require`."""
-        if self._is_lost():
+        """See `ports.Lock.require`. The run goes on without a host, as long as it holds a majority."""
+        held = self._with(_Result.HELD)
+        alive = [attempt for attempt in held if attempt.heartbeat and attempt.heartbeat.is_alive()]
+        if len(alive) < len(held) and self._votes(alive) < self._majority:
             raise lock_lost()
 
     def release(self) -> None:
-        """Release the lock."""
-        self._over.set()
-        self._stream.close()
-        if self._process is not None:
-            try:
-                self._process.wait(ANSWER_SECONDS)
-            except subprocess.TimeoutExpired:
-                self._process.kill()
-
-
-class FirstHostLock:
-    """`ports.Lock` on the first host of the spec. If the run can't log in there, it only warns.
-
-    Args:
-        spec: of the cluster.
-        sessions: ssh to the hosts; not needed if the first host is this machine.
-    """
-
-    def __init__(self, spec: ClusterSpec, sessions: Sessions | None) -> None:
-        self._spec, self._sessions = spec, sessions
-        self._held: HeldLock | None = None
-
-    def take(self) -> tuple[Finding, ...]:
-        """See `ports.Lock.take`."""
-        self._held, warned = lock_or_warn(self._spec, self._sessions)
-        return warned
-
-    def require(self) -> None:
-        """See `ports.Lock.require`."""
-        if self._held is not None:
-            self._held.require()
-
-    def release(self) -> None:
         """See `ports.Lock.release`."""
-        if self._held is not None:
-            self._held.release()
-            self._held = None
+        self._release_from(0)
+
+    def _release_from(self, start: int) -> list[_Attempt]:
+        self._attempts, released = self._attempts[:start], self._attempts[start:]
+        for attempt in released:
+            if attempt.heartbeat:
+                attempt.heartbeat.stop()
+        return released
+
+    def _take_in_order(self) -> None:
+        """Two runs that start together may each get some of the hosts. In a fixed order, one of them gets all."""
+        results = [attempt.result for attempt in self._attempts]
+        start = 0 if _Result.SHARED in results else results.index(_Result.BUSY)
+        token = secrets.token_hex(8)
+        for attempt in self._release_from(start):
+            if attempt.result is _Result.IMPOSSIBLE:
+                self._attempts.append(attempt)
+                continue
+            self._attempts.append(self._attempt(attempt.host, token, tries=_TRIES))
+            if busy := self._with(_Result.BUSY):
+                hint = "wait until it has ended; if it has crashed, its lock is free within a minute"
+                raise PlanError("locked", busy[0].reason, hint=hint)
+
+    def _warnings(self) -> tuple[Finding, ...]:
+        held = self._with(_Result.HELD, _Result.SHARED)
+        if self._votes(held) >= self._majority:
+            return ()
+        if silent := self._with(_Result.SILENT):
+            hint = "log in there and check that the login shell, sudo and flock work"
+            raise ObservationError("lock-failed", silent[0].reason, hint=hint)
+        reasons = "; ".join(attempt.reason for attempt in self._with(_Result.IMPOSSIBLE))
+        hint = "make sure that only one job at a time changes the cluster, or give this machine ssh access to "
+        hint += _names(self._voters)
+        if not held:
+            text = f"no lock is held ({reasons}): nothing prevents a second deploy or apply at the same time"
+            return (Finding("no-lock", Severity.WARNING, self._spec.hosts[0].name, text, hint),)
+        names = _names(attempt.host for attempt in held)
+        text = f"the lock is only on {names} ({reasons}): a second run that reaches only other hosts would not wait"
+        return (Finding("lock-elsewhere", Severity.WARNING, held[0].host.name, text, hint),)
+
+    def _with(self, *results: _Result) -> list[_Attempt]:
+        return [attempt for attempt in self._attempts if attempt.result in results]
+
+    def _votes(self, attempts: Sequence[_Attempt]) -> int:
+        return sum(attempt.host in self._voters for attempt in attempts)
+
+    def _attempt(self, host: HostSpec, token: str, *, tries: int) -> _Attempt:
+        try:
+            root = self._connections.root(host)
+            if root.rejection:
+                raise password_rejected(host, root.rejection)
+            stream = self._connections.stream(host, ANSWER_SECONDS)
+        except ObservationError as error:
+            return _Attempt(host, _Result.IMPOSSIBLE, f"ssh to {error.message}")
+        except OSError as error:
+            return _Attempt(host, _Result.IMPOSSIBLE, f"ssh to {subject(host)}: {error}")
+        arguments = self._spec.name, lock_owner(), str(tries), str(SILENCE_SECONDS), token
+        hold = shlex.join(["sh", "-c", _HOLD, "shardwright-lock", *arguments])
+        program = f'exec 2>/dev/null{AS_ROOT}[ -n "$refused" ] || as_root {hold}'
+        with suppress(OSError):  # then there is no answer
+            stream.sendall(root_input(program, root).encode())
+        result, reason = self._answer(stream, root)
+        if result is _Result.HELD:
+            return _Attempt(host, result, heartbeat=_Heartbeat(stream))
+        stream.close()
+        return _Attempt(host, result, printable(f"{subject(host)}: {reason}"))
+
+    def _answer(self, stream: Stream, root: Root) -> tuple[_Result, str]:
+        lines: list[str] = []
+        while len(lines) < _NOISE and (line := _line(stream)):
+            line = line.strip()
+            if root.is_rejected(line):
+                return _Result.IMPOSSIBLE, f"sudo rejects the password ({root.rejection})"
+            if line.startswith(NO_SUDO):
+                return _Result.IMPOSSIBLE, f"sudo is refused ({line.removeprefix(NO_SUDO).strip()})"
+            if line.startswith(f"{_ANSWER}busy"):
+                owner = line.removeprefix(f"{_ANSWER}busy").strip() or "another run"
+                return _Result.BUSY, f"another deploy or apply of {self._spec.name} is running: {owner}"
+            if line.startswith(_ANSWER):
+                answer = line.removeprefix(_ANSWER)
+                return {"held": _Result.HELD, "shared": _Result.SHARED}.get(answer, _Result.IMPOSSIBLE), answer
+            lines.append(line)
+        if BEGINS in lines:
+            return _Result.SILENT, "the lock could not be taken (no answer)"
+        noise = " ".join(filter(None, lines))[-300:]
+        return _Result.IMPOSSIBLE, f"shardwright's script did not run; the host printed: {noise or 'nothing'}"
+
+
+def _line(stream: Stream) -> str:
+    """The next line. It may be incomplete at the end of the output, or if the rest doesn't arrive in time."""
+    line = b""
+    with suppress(OSError):
+        while not line.endswith(b"\n") and (part := stream.recv(1)):
+            line += part
+    return line.decode(errors="replace")
+
+
+def _names(hosts: Iterable[HostSpec]) -> str:
+    return ", ".join(host.name for host in hosts)
 
 
 def lock_lost() -> PlanError:
@@ -194,94 +281,3 @@ def lock_lost() -> PlanError:
 def lock_owner() -> str:
     """A line that identifies this run: user@host, the CI job if there is one, process ID and start time."""
     return f"{run_metadata.actor()}, pid {os.getpid()}, since {run_metadata.started(run_metadata.now())}"
-
-
-def lock_program(host: HostSpec, cluster: str) -> str:
-    """The program that holds the lock of `cluster` on `host`, as the first line for `bootstrap.COMMAND`."""
-    plain = ["sh", "-c", _HOLD, "shardwright-lock", cluster, lock_owner(), str(_TRIES), str(SILENCE_SECONDS)]
-    return boot_line(_AS_ROOT if host.ssh.sudo and host.connect != "@local" else 'exec "$@"', *plain)
-
-
-def lock_locally(program: str) -> HeldLock:
-    """Start the process that holds the lock on this machine."""
-    stream, process = start_locally()
-    return HeldLock(stream, program, process)
-
-
-def start_locally() -> tuple[socket.socket, subprocess.Popen[bytes]]:
-    """Start `COMMAND` in its own session: Ctrl-C must not end it before us. Also returns its stdin and stdout."""
-    ours, its = socket.socketpair()
-    with its:
-        os.set_blocking(its.fileno(), True)  # gevent makes sockets non-blocking, and the process inherits that
-        end, none = its.fileno(), subprocess.DEVNULL
-        process = subprocess.Popen(["sh", "-c", COMMAND], stdin=end, stdout=end, stderr=none, start_new_session=True)
-    return ours, process
-
-
-def require_lock(session: HeldLock, where: str, cluster: str) -> HeldLock | None:
-    """Wait until `session` holds the lock, and return it; None if the host has no `flock` or can't write the lock file.
-
-    Args:
-        session: the lock whose process has just started.
-        where: the host, for messages.
-        cluster: name of the cluster.
-
-    Raises:
-        PlanError: ``locked``; names the run that holds the lock.
-        ObservationError: ``lock-failed`` or ``sudo-refused``.
-    """
-    answer = session.answer()
-    if answer == "held":
-        session.start_heartbeat()
-        return session
-    session.release()
-    if answer.startswith("busy"):
-        by = answer.removeprefix("busy").strip() or "another run"
-        raise PlanError(
-            "locked",
-            f"{where}: another deploy or apply of {cluster} is running: {by}",
-            hint="wait until it has ended; if it has crashed, its lock is free within a minute",
-        )
-    if answer in ("missing", "unwritable"):
-        return None
-    if answer.startswith("refused"):
-        user, _, said = answer.removeprefix("refused").strip().partition(": ")
-        text = (
-            f"{where}: {user} may not use sudo without a password or terminal ({said}), so the lock could not be taken"
-        )
-        raise ObservationError("sudo-refused", text, hint=sudo_rule(user, said))
-    seen = answer or (
-        f"shardwright's script did not run; the host printed: {session.noise}" if session.noise else "no answer"
-    )
-    text = f"{where}: the lock could not be taken ({seen})"
-    raise ObservationError("lock-failed", text, hint="log in there and check that the login shell, sudo and flock work")
-
-
-def lock_or_warn(spec: ClusterSpec, sessions: Sessions | None) -> tuple[HeldLock | None, tuple[Finding, ...]]:
-    """The lock of the cluster, or a warning that no lock is held: `apply` also works if it can reach only the servers.
-
-    Args:
-        spec: of the cluster; the lock is on its first host.
-        sessions: ssh to the hosts; not needed if the first host is this machine.
-
-    Raises:
-        PlanError: ``locked``.
-    """
-    first = spec.hosts[0]
-    program, where = lock_program(first, spec.name), f"{first.name} ({first.address})"
-    try:
-        if first.connect == "@local" or sessions is None:
-            session = lock_locally(program)
-        else:
-            session = HeldLock(sessions.session(first, COMMAND, limit=ANSWER_SECONDS), program)
-        held = require_lock(session, where, spec.name)
-        why = "" if held else "there is no flock there, or its directory can't be written"
-    except ObservationError:
-        held, why = None, "its process gave no answer there: no sudo without a password, or no flock"
-    except OSError as error:
-        held, why = None, str(error)
-    if held is not None:
-        return held, ()
-    text = f"no lock is held ({why}): nothing prevents a second deploy or apply at the same time"
-    hint = "make sure that only one job at a time changes the cluster, or give this machine ssh access to that host"
-    return None, (Finding("no-lock", Severity.WARNING, first.name, text, hint),)

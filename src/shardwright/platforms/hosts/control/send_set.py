@@ -4,24 +4,19 @@ from __future__ import annotations
 
 import shlex
 import socket
-import subprocess
 import tarfile
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
 
-from shardwright.errors import ApplyError
-from shardwright.platforms.hosts.bootstrap import AS_ROOT, BEGINS, COMMAND, boot_line, script_input
-from shardwright.platforms.hosts.control.lock import start_locally
+from shardwright.errors import ApplyError, ObservationError
+from shardwright.platforms.hosts.bootstrap import BEGINS, upload_input
+from shardwright.platforms.hosts.control.connections import Connections, Stream
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.server.replies import printable
 from shardwright.spec.model import HostSpec
-
-if TYPE_CHECKING:
-    from shardwright.adapters.ssh import SshTunnels
 
 STALL_SECONDS = 120.0
 """Seconds in which the host must take the next piece of data."""
@@ -41,7 +36,7 @@ def archive(files: Iterable[Path]) -> Iterator[bytes]:
 
 
 def send_set(
-    host: HostSpec, tunnels: SshTunnels | None, variables: Mapping[str, str], data: Iterable[bytes], seconds: float
+    host: HostSpec, connections: Connections, variables: Mapping[str, str], data: Iterable[bytes], seconds: float
 ) -> None:
     """Run the script with its `variables`, and send it an `archive`. After that, it may take `seconds`.
 
@@ -50,14 +45,15 @@ def send_set(
     """
     settings = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
     script = f'export {settings} SELF={shlex.quote(script_text("receive_set.sh"))}\nexec sh -c "$SELF"'
-    sudo = host.ssh.sudo and host.connect != "@local"
-    boot = script_input(f"exec 2>&1{AS_ROOT}exec $root {COMMAND}", boot_line(script), sudo=sudo)  # sudo logs arguments
+    start = upload_input(f"exec 2>&1\n{script}", connections.root(host))
     try:
-        with _opened(host, tunnels) as stream:
+        with closing(connections.stream(host, STALL_SECONDS)) as stream:
             with suppress(ConnectionError):  # the script has ended early, and says why
-                _send(stream.sendall, (boot.encode(),), data)
+                _send(stream.sendall, (start.encode(),), data)
                 stream.shutdown(socket.SHUT_WR)
             said = _output(stream, seconds)
+    except ObservationError as error:
+        said = [error.message]
     except OSError as error:
         said = [str(error)]
     if said[-1:] != ["copied"]:
@@ -75,7 +71,7 @@ def _send(send: Callable[[bytes], object], *parts: Iterable[bytes]) -> None:
             raise ConnectionError from error
 
 
-def _output(stream: socket.socket, seconds: float) -> list[str]:
+def _output(stream: Stream, seconds: float) -> list[str]:
     stream.settimeout(seconds)
     output = b""
     try:
@@ -86,19 +82,3 @@ def _output(stream: socket.socket, seconds: float) -> list[str]:
         raise TimeoutError(f"no answer for {seconds:,.0f} s; the copy may still be running there") from error
     lines = output.decode("utf-8", "replace").splitlines()
     return [line for line in lines if line.strip() and line != BEGINS]
-
-
-@contextmanager
-def _opened(host: HostSpec, tunnels: SshTunnels | None) -> Iterator[socket.socket]:
-    """Start `COMMAND` on the host, and provide its stdin and stdout."""
-    if tunnels is not None and host.connect != "@local":
-        with closing(tunnels.session(host, COMMAND, limit=STALL_SECONDS)) as channel:
-            channel.set_combine_stderr(True)
-            yield cast(socket.socket, channel)
-        return
-    stream, process = start_locally()
-    with stream:
-        stream.settimeout(STALL_SECONDS)
-        yield stream
-    with suppress(subprocess.TimeoutExpired):
-        process.wait(STALL_SECONDS)
