@@ -44,8 +44,8 @@ EFFECTS |= {"tempfile", "threading", "time", "urllib"}
 # What writes reports and makes bundles acts on files.
 WRITERS = ("shardwright/report/ledger.py", "shardwright/report/files.py", "shardwright/report/terminal.py")
 WRITERS += ("shardwright/platforms/hosts/bundle/",)
-# Reads the files that a spec names, and asks git whether a password is tracked.
-READERS = ("shardwright/spec/security.py",)
+# They read the files and run the password commands that a spec names, and ask git whether a password is tracked.
+READERS = ("shardwright/spec/security.py", "shardwright/spec/password_command.py")
 # The clock itself, and a wait for a file lock that has a limit and no tests in virtual time.
 SLEEPERS = {"shardwright/adapters/clock.py", "shardwright/report/ledger.py"}
 

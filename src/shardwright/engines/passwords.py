@@ -60,4 +60,6 @@ def check_password(value: str) -> tuple[Problem, ...]:
     if size > MAX_BYTES:
         problems.append(("password-long", found, f"at most {MAX_BYTES} bytes"))
     hint = "make one: openssl rand -base64 32 | tr -d '\\n'"
+    if value.endswith(("\n", "\r")):
+        hint = "it ends with a line break: store it without one, and save files of variables with Unix line ends"
     return tuple(Problem(code, "security.password", was, wanted, hint) for code, was, wanted in problems)

@@ -46,8 +46,10 @@ def check_setting(engine: Engine, version: Version | VersionRange, name: str, va
     if bad := re.search(r"[\x00-\x08\x0a-\x1f\x7f]", value):
         place = f"{len(value)} characters, {bad[0]!a} at position {bad.start()}"
         return (_problem("setting-control-character", name, place, "one line of text", "remove it"),)
-    answers = [_check(engine, t, name, value) for t in reversed(tables_in(engine.product, version))]
-    return () if () in answers else answers[0]
+    *older, newest = tables_in(engine.product, version)
+    if any(table.get(name) and not _check(engine, table, name, value) for table in older):
+        return ()
+    return _check(engine, newest, name, value)
 
 
 def config_line(engine: Engine, version: Version | VersionRange, name: str, value: str) -> str:

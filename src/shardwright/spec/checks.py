@@ -15,11 +15,14 @@ from shardwright.spec.draft import Draft
 from shardwright.spec.failure_domains import Key, room, widest
 from shardwright.spec.model import Domain, HostSpec
 from shardwright.spec.names import LOCAL
+from shardwright.spec.pasted_text import look_alike
 from shardwright.spec.schema import EngineSection, HostSection, SshSection
 from shardwright.spec.yaml_lines import Path
 
 MAX_NODES = {"redis": 1_000, "valkey": 2_000, "bundled": 2_000}
 """Maximum number of nodes in a cluster, from the documentation of the engines."""
+MAX_WRONG_SETTINGS = 50
+"""The search for the name that was meant is slow."""
 LEAST_NODE_TIMEOUT = 500
 """Minimum in milliseconds. With less, a normal short pause of a server (a fork, a large key) would cause a failover."""
 
@@ -222,12 +225,19 @@ def _settings(draft: Draft) -> None:
     # Without a valid engine, a setting is wrong only if every engine refuses it.
     engines = [engine_of(section.product)] if section is not None else [*ENGINES.values()]
     wanted = VersionRange.parse(section.version if section is not None else "any")
+    before = len(draft.problems)
     for name, value in settings.items():
+        if len(draft.problems) - before >= MAX_WRONG_SETTINGS:
+            found = f"{MAX_WRONG_SETTINGS} wrong settings before this one; the rest was not checked"
+            draft.refuse("too-many-settings", ("settings", name), found, "valid settings", "correct them", key=True)
+            break
         answers = [check_setting(engine, wanted, name, value) for engine in engines]
         for problem in () if () in answers else answers[0]:
             whole_key = problem.code != "setting-value"
             at = ("settings", name)
-            draft.refuse(problem.code, at, problem.found, problem.wanted, problem.hint, key=whole_key)
+            pasted = None if whole_key else look_alike(value, "", 0)
+            hint = f"it has {pasted.found}: {pasted.hint}" if pasted else problem.hint
+            draft.refuse(problem.code, at, problem.found, problem.wanted, hint, key=whole_key)
     for lower, first, second in _case_twins(settings):
         line = draft.line(("settings", first))
         found = f"{second}; {first} on line {line}" if line else f"{second} and {first}"

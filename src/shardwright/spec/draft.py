@@ -6,7 +6,9 @@ later checks look only at the rest.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path as FilePath
@@ -17,6 +19,7 @@ from pydantic import TypeAdapter, ValidationError
 from shardwright.errors import Problem, SpecError
 from shardwright.spec.model import Mode, Platform
 from shardwright.spec.names import nearest
+from shardwright.spec.pasted_text import AS_FIELDS
 from shardwright.spec.scalars import is_secret, key_shown, printable, shown
 from shardwright.spec.schema import (
     EngineSection,
@@ -37,9 +40,8 @@ from shardwright.spec.schema import (
 from shardwright.spec.section import Section
 from shardwright.spec.security_schema import PasswordSection, SecuritySection, TlsSection, UserSection
 from shardwright.spec.storage_schema import BackupSection, MountSection, StorageSection
-from shardwright.spec.yaml_lines import Document, Path, path_text
+from shardwright.spec.yaml_lines import MAX_ENTRIES, Document, Path, path_text
 
-MAX_HOSTS = 2_000
 _OUTSIDE = ("expose", "external", "ingress", "loadbalancer", "nodeport", "servicetype")
 """Helm charts have such fields for access from outside of Kubernetes."""
 _MODELS: Mapping[tuple[str, ...], type[Section]] = {
@@ -238,19 +240,19 @@ def _section(made: Draft, name: str, value: object) -> None:
         made.sections[name] = _users(made, value)
         return
     try:
-        made.sections[name] = _adapter(name).validate_python(value, strict=True)
+        made.sections[name] = _validated(_adapter(name), value)
     except ValidationError as error:
         _report(made, (name,), error)
 
 
 def _items(made: Draft, name: str, value: list[object]) -> None:
-    if len(value) > MAX_HOSTS:
-        made.refuse(f"too-many-{name}", (name,), f"{len(value):,}", f"at most {MAX_HOSTS:,}")  # don't validate them all
+    if len(value) > (limit := MAX_ENTRIES[name]):
+        made.refuse(f"too-many-{name}", (name,), f"{len(value):,}", f"at most {limit:,}")  # don't validate them all
         return
     items = []
     for n, item in enumerate(value):
         try:
-            items.append((n, _adapter(f"{name}[]").validate_python(item, strict=True)))
+            items.append((n, _validated(_adapter(f"{name}[]"), item)))
         except ValidationError as error:
             _report(made, (name, n), error)
     if name == "hosts":
@@ -262,7 +264,10 @@ def _items(made: Draft, name: str, value: list[object]) -> None:
 
 def _settings(made: Draft, value: dict[str, object]) -> dict[str, str]:
     settings: dict[str, str] = {}
-    for key, item in value.items():
+    for key, given in value.items():
+        item = given
+        if key.lower() == "client-output-buffer-limit" and isinstance(given, list):
+            item = " ".join(map(str, given))  # redis.conf has one line for each class of clients
         try:
             settings |= _adapter("settings").validate_python({key: item}, strict=True)
         except ValidationError as error:
@@ -274,7 +279,7 @@ def _users(made: Draft, value: dict[str, object]) -> dict[str, UserSection]:
     users: dict[str, UserSection] = {}
     for key, item in value.items():
         try:
-            users[key] = UserSection.model_validate(item, strict=True)
+            users[key] = _validated(_adapter("users[]"), item)
         except ValidationError as error:
             _report(made, ("users", key), error)
     return users
@@ -282,9 +287,47 @@ def _users(made: Draft, value: dict[str, object]) -> dict[str, UserSection]:
 
 @cache
 def _adapter(name: str) -> TypeAdapter[Any]:
+    if name == "users[]":
+        return TypeAdapter(UserSection)
     if name.endswith("[]"):
         return TypeAdapter(_ITEMS[name])
     return TypeAdapter(SpecSection.model_fields[name].rebuild_annotation())
+
+
+def _validated(adapter: TypeAdapter[Any], value: object) -> Any:
+    """Validates `value`. Quotes, as templates write them, don't matter where the field's type leaves no doubt.
+
+    Raises:
+        ValidationError: it is invalid.
+    """
+    try:
+        return adapter.validate_python(value, strict=True)
+    except ValidationError as error:
+        details = error.errors(include_url=False)
+    value = deepcopy(value)  # aliases share it
+    for detail in details:
+        given, place = detail["input"], detail["loc"]
+        meant = _meant(detail["type"], given)
+        if meant is None:
+            continue
+        if not place:
+            value = meant
+        elif isinstance(value, str | int):  # the short form of a section
+            continue
+        elif isinstance(parent := _value_at(value, place[:-1]), dict | list) and _value_at(value, place) == given:
+            parent[place[-1]] = meant  # type: ignore[index]
+    return adapter.validate_python(value, strict=True)
+
+
+def _meant(kind: str, value: object) -> int | bool | str | None:
+    """The value in the type that the error `kind` asks for: 2 for ``"2"``, and the other way round; else None."""
+    if kind == "string_type" and type(value) is int:
+        return str(value)
+    if kind == "int_type" and isinstance(value, str) and re.fullmatch(r"0|[1-9][0-9]{0,17}", value):
+        return int(value)
+    if kind in ("bool_type", "model_type") and isinstance(value, str):
+        return {"true": True, "false": False}.get(value.lower())
+    return None
 
 
 def _report(made: Draft, at: Path, error: ValidationError) -> None:
@@ -358,8 +401,8 @@ def _found(value: object, path: Path, document: Document) -> str:
         return f"a list of {len(value)}"
     written = document.written.get(path, str(value))
     kind = "text" if isinstance(value, str) else "the truth value" if isinstance(value, bool) else "the number"
-    if is_secret(path):
-        return shown(path, written, "text")
+    if is_secret(path) or path == ("settings",):  # a pasted redis.conf may have requirepass
+        return f"text of {len(written)} characters, not shown"
     text = shown(path, written, kind)
     return f'{kind} "{text}"' if isinstance(value, str) else f"{kind} {text}"
 
@@ -373,6 +416,8 @@ def _type_hint(kind: str, value: object, path: Path) -> str:
         return f"write {int(value)}"
     if kind == "bool_type":
         return "write true or false, without quotes"
+    if path == ("settings",) and isinstance(value, str | list):
+        return AS_FIELDS
     if kind == "list_type":
         return "write [...], or one item a line, each after '- '"
     return "remove the line to get the default" if value is None else ""

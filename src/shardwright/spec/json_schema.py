@@ -74,6 +74,9 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
         }
     parts["TlsSection"]["properties"]["auth_clients"]["enum"] += [True, False]
     made["properties"]["settings"]["additionalProperties"] = {"type": ["string", "number"]}
+    classes = {"type": ["string", "array"], "items": {"type": "string"}, "description": "limits by class of clients"}
+    made["properties"]["settings"]["properties"] = {"client-output-buffer-limit": classes}
+    parts["PasswordSection"]["properties"]["command"]["minItems"] = 1
     parts["PersistenceSection"]["properties"]["save"]["items"] = {
         "type": "string",
         "pattern": "^[1-9][0-9]* [1-9][0-9]*$",

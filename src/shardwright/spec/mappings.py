@@ -13,8 +13,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.spec_text import MAX_BYTES
-from shardwright.spec.yaml_lines import MAX_DEPTH, Document, Path, path_text, read_yaml
+from shardwright.spec.yaml_lines import MAX_BYTES, MAX_DEPTH, Document, Path, path_text, read_yaml
 
 NAME = "<mapping>"
 """What messages show in place of a file's name."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import errno
 import os
 import stat
@@ -30,3 +31,12 @@ def read_regular(path: Path, limit: int) -> tuple[bytes, int]:
     if len(raw) > limit:
         raise OSError(errno.EFBIG, f"more than {limit:,} bytes")
     return raw, stat.S_IMODE(status.st_mode)
+
+
+def decoded(raw: bytes) -> str:
+    """The text without its byte order mark: UTF-8, or UTF-16 with a mark, as Windows PowerShell writes it.
+
+    Raises:
+        UnicodeDecodeError: it is neither.
+    """
+    return raw.decode("utf-16" if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")

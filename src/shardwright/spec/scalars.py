@@ -13,7 +13,7 @@ import re
 from dataclasses import dataclass
 
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
-_SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "open")
+_SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "command", "open")
 _USER_FIELDS = (*_SECRET_FIELDS, "role", "keys", "channels", "rules")
 _NULLS = ("", "~", "null", "Null", "NULL")
 _TRUE = ("true", "True", "TRUE")
@@ -27,6 +27,8 @@ _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _NO_NUMBER = re.compile(r"[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
 _DATE = re.compile(r"\d{4}-\d{1,2}-\d{1,2}([Tt ].*)?")
 MAX_DIGITS = 18
+_LONGEST_NUMBER = 100
+"""Longer scalars are text. Some of the patterns above need quadratic time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,8 @@ def read_plain(text: str, path: tuple[str | int, ...] = ()) -> Read:
         return Read(text in _TRUE)
     if _WORDS.fullmatch(text):
         return _word(text, path)
+    if len(text) > _LONGEST_NUMBER:
+        return Read(text)
     if _DECIMAL.fullmatch(text):
         return Read(int(text)) if len(text) <= MAX_DIGITS else Read(text)
     for pattern, said in _TRAPS:

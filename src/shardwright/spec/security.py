@@ -1,7 +1,8 @@
 """Checks who may connect to the servers. This is the only module that reads passwords.
 
-Reads environment variables, files of this machine, and Kubernetes Secrets. Messages contain the length of a
-password, never the password. A password is required unless all addresses are loopback or the spec says `open: true`.
+Reads environment variables, files of this machine, the output of commands, and Kubernetes Secrets. Messages contain the
+length of a password, never the password. A password is required unless all addresses are loopback or the spec says
+`open: true`.
 """
 
 from __future__ import annotations
@@ -11,15 +12,16 @@ import os
 import re
 import shlex
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
 
 from shardwright.engines import check_password
 from shardwright.model.secret import Secret
+from shardwright.spec import password_command
 from shardwright.spec.checks import ssh_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import Ssh
-from shardwright.spec.regular_files import read_regular
+from shardwright.spec.regular_files import decoded, read_regular
 from shardwright.spec.schema import EngineSection, SshSection
 from shardwright.spec.security_schema import PasswordSection, SecuritySection, UserSection
 from shardwright.spec.yaml_lines import Path, path_text
@@ -86,7 +88,7 @@ def read_password(draft: Draft, source: PasswordSection, at: Path, env: Mapping[
 
 def is_given(source: PasswordSection) -> bool:
     """Whether the file gives a source for this password."""
-    return bool(source.env or source.file or source.secret)
+    return bool(source.env or source.file or source.secret or source.command)
 
 
 def _judge(draft: Draft, at: Path, text: str) -> None:
@@ -97,6 +99,28 @@ def _judge(draft: Draft, at: Path, text: str) -> None:
             continue
         add = draft.warn if problem.code == "password-short" or (problem.code == _PLACE and old) else draft.refuse
         add(problem.code, at, problem.found, problem.wanted, problem.hint)
+    # A running cluster may have this very password, so it stays as it is.
+    if not old and (stray := _stray_characters(text)):
+        hint = (
+            "they count as part of the password. If that is a mistake, remove them before the first deploy; "
+            "later, change the password, and give this one as previous"
+        )
+        draft.warn("password-stray-characters", at, stray, "only the password", hint)
+
+
+def _stray_characters(text: str) -> str:
+    """Describes what an editor or a shell has probably added to the password; empty if there is nothing."""
+    if text[-1:].isspace():
+        return "blanks at the end of the password"
+    if text[:1].isspace():
+        return "blanks at the start of the password"
+    if not text.isprintable():
+        return "invisible characters in the password"
+    if len(text) > 1 and text[0] + text[-1] in ('""', "''", "\u201c\u201d", "\u2018\u2019"):
+        return "quotes around the password"
+    if re.match(r"(export )?\w{0,40}pass(word)?(=|: )|requirepass ", text, re.IGNORECASE):
+        return "a name before the password, as in a file of settings"
+    return ""
 
 
 def _whether(draft: Draft, section: SecuritySection) -> None:
@@ -148,7 +172,20 @@ def _read(draft: Draft, source: PasswordSection, at: Path, env: Mapping[str, str
         return env.get(name)
     if source.secret:
         return _read_secret(draft, source.secret, (*at, "secret"))
+    if source.command:
+        return _read_command(draft, source.command, (*at, "command"), env)
     return _read_file(draft, source.file, (*at, "file"))
+
+
+def _read_command(draft: Draft, command: Sequence[str], at: Path, env: Mapping[str, str]) -> str | None:
+    """The line that the command prints. It does not run while the file has other mistakes."""
+    if draft.problems:
+        return None
+    output = password_command.output_of(command, draft.directory, env)
+    if isinstance(output, password_command.Failure):
+        draft.refuse("password-command", at, output.found, "exit code 0, and the password on stdout", output.hint)
+        return None
+    return _line(draft, output, at, f"the output of {command[0]}")
 
 
 def _read_secret(draft: Draft, source: str, at: Path) -> str | None:
@@ -156,7 +193,9 @@ def _read_secret(draft: Draft, source: str, at: Path) -> str | None:
     name, _, key = source.partition("/")
     cluster = draft.sections.get("name")
     if not draft.on_kubernetes:
-        draft.refuse("platform-unlike", at, "platform: hosts", "platform: kubernetes", "use env or file", key=True)
+        draft.refuse(
+            "platform-unlike", at, "platform: hosts", "platform: kubernetes", "use env, file or command", key=True
+        )
     elif name in (cluster, f"{cluster}-tls"):
         hint = "give your Secret another name: a deploy writes this one, and a removal deletes it"
         draft.refuse("password-secret", at, f"the cluster's own Secret, {name}", "another Secret", hint)
@@ -168,7 +207,7 @@ def _read_secret(draft: Draft, source: str, at: Path) -> str | None:
         hint = "create it in the namespace of the cluster; to list the Secrets there:  kubectl -n NAMESPACE get secrets"
         draft.refuse("password-secret", at, found, "a Secret with that key", hint)
     elif not draft.problems:
-        draft.refuse("password-secret", at, "a Secret", "env or file: this command does not read Secrets")
+        draft.refuse("password-secret", at, "a Secret", "env, file or command: this command does not read Secrets")
     return None
 
 
@@ -191,13 +230,26 @@ def _read_file(draft: Draft, text: str, at: Path) -> str | None:
 
 
 def _line(draft: Draft, raw: bytes, at: Path, where: str) -> str | None:
-    """The text of a password, without the end of its line."""
+    """The password in `raw`; None if it is not one line of text."""
     try:
-        line = raw.decode("utf-8-sig")
+        line = password_line(raw)
     except UnicodeDecodeError:
         draft.refuse("password-not-utf8", at, f"{where}: not UTF-8", "text in UTF-8")
         return None
-    return line.removesuffix("\n").removesuffix("\r")
+    if breaks := line.count("\n"):
+        hint = "leave only the password there, without comments or other fields"
+        draft.refuse("password-control-character", at, f"{where} has {breaks + 1} lines of text", "one line", hint)
+        return None
+    return line
+
+
+def password_line(raw: bytes) -> str:
+    """The text of a password, without line ends and empty lines. Blanks on its line are part of it.
+
+    Raises:
+        UnicodeDecodeError: `raw` is not text.
+    """
+    return "\n".join(line for line in re.split(r"[\r\n]", decoded(raw)) if line.strip())
 
 
 def _is_tracked(path: FilePath) -> bool:

@@ -17,6 +17,7 @@ from shardwright.spec.user_rules import pattern, rule
 from shardwright.spec.value_limits import Between, word
 
 HostPath = Annotated[str, AfterValidator(names.host_path)]
+_SOURCES = "{env: NAME}, {file: PATH} or {command: [PROGRAM, ...]}"
 
 
 def _yes_no(value: Any) -> Any:
@@ -41,33 +42,48 @@ def _secret_key(text: str) -> str:
     return text
 
 
+def _command(value: Any) -> Any:
+    wanted = "a list: the program, then its arguments"
+    if isinstance(value, str):
+        hint = "no shell splits the text: write  command: [sops, decrypt, password.enc]"
+        raise refuse("password-source", f"text of {len(value)} characters, not shown", wanted, hint)
+    if isinstance(value, list) and value[:1] in ([], [""]):
+        raise refuse("password-source", "no program", wanted)
+    if isinstance(value, list) and any(isinstance(word, str) and "\0" in word for word in value):
+        raise refuse("password-source", "a NUL character", wanted, "remove it")
+    return value
+
+
 class PasswordSection(Section):
     """The source of a password, never the password itself."""
 
     env: Annotated[str, AfterValidator(names.variable_name)] = Field(default="", description="name of a variable")
     file: Annotated[str, AfterValidator(_secret_path)] = Field(default="", description="path of a file")
     secret: Annotated[str, AfterValidator(_secret_key)] = Field(default="", description="NAME/KEY of a Secret")
+    command: Annotated[list[str], BeforeValidator(_command)] = Field(
+        default=[], description="a program that prints it, and its arguments"
+    )
 
     @model_validator(mode="before")
     @classmethod
     def _no_literal(cls, data: Any) -> Any:
-        wanted = "{env: NAME} or {file: PATH}: other people can read this file"
+        wanted = f"{_SOURCES}: other people can read this file"
         hint = "write  password: {env: SHARDWRIGHT_PASSWORD}  and change the password, because others may have read it"
         if isinstance(data, str | int | float):
             raise refuse("password-literal", f"text of {len(str(data))} characters, not shown", wanted, hint)
-        if isinstance(data, dict) and len(data) != 1 and set(data) <= {"env", "file", "secret"}:
-            raise refuse("password-source", " and ".join(data) or "no source", "one of env, file and secret")
+        if isinstance(data, dict) and len(data) != 1 and set(data) <= set(cls.model_fields):
+            raise refuse("password-source", " and ".join(data) or "no source", "one of env, file, command and secret")
         return data
 
 
 def _no_password() -> PasswordSection:
-    return PasswordSection.model_construct(env="", file="", secret="")
+    return PasswordSection.model_construct(env="", file="", secret="", command=[])
 
 
 class SecuritySection(Section):
     """Who may connect to the servers."""
 
-    password: PasswordSection = Field(default=_no_password(), description="{env: NAME} or {file: PATH}")
+    password: PasswordSection = Field(default=_no_password(), description=_SOURCES)
     open: bool = Field(default=False, description="whether to run without password")
     previous: PasswordSection = Field(default=_no_password(), description="an old password that servers still accept")
     retired: PasswordSection = Field(default=_no_password(), description="an old password that servers must refuse")
@@ -77,7 +93,7 @@ class UserSection(Section):
     """One user of the servers."""
 
     role: Annotated[str, AfterValidator(word(Role))] = Field(description="what the user may do")
-    password: PasswordSection = Field(default=_no_password(), description="{env: NAME} or {file: PATH}")
+    password: PasswordSection = Field(default=_no_password(), description=_SOURCES)
     previous: PasswordSection = Field(default=_no_password(), description="an old password that servers still accept")
     retired: PasswordSection = Field(default=_no_password(), description="an old password that servers must refuse")
     keys: list[Annotated[str, AfterValidator(pattern)]] | None = Field(

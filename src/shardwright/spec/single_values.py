@@ -11,6 +11,9 @@ from shardwright.engines import VersionRange
 from shardwright.errors import SpecError
 from shardwright.spec.names import quoted, refuse
 
+MAX_SETTING = 4_096
+"""Limit for the value of a setting, in characters."""
+
 
 def port(number: int) -> int:
     """A client port that does not need root."""
@@ -45,6 +48,8 @@ def setting(value: object) -> str:
         )
     if not isinstance(value, str | int | float):
         raise refuse("setting-type", "a map" if isinstance(value, dict) else "nothing (null)", "text or a number")
+    if len(str(value)) > MAX_SETTING:
+        raise refuse("setting-value", f"{len(str(value)):,} characters", f"at most {MAX_SETTING:,}")
     return str(value)
 
 

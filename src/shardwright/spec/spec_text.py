@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.regular_files import read_regular
-from shardwright.spec.yaml_lines import read_yaml
-
-MAX_BYTES = 4 * 1024 * 1024
-"""Maximum file size in bytes; a spec of 2,000 hosts has about 200 kB."""
+from shardwright.spec.regular_files import decoded, read_regular
+from shardwright.spec.yaml_lines import MAX_BYTES, read_yaml
 
 
 def spec_text(file: Path) -> str:
@@ -18,18 +16,21 @@ def spec_text(file: Path) -> str:
     Raises:
         SpecError: the file can't be read as text.
     """
-    code, hint = "spec-unreadable", ""
+    code, wanted, hint, line = "spec-unreadable", "a YAML file that can be read", "", 0
     try:
-        return read_regular(file, MAX_BYTES)[0].decode("utf-8-sig")
+        return decoded(read_regular(file, MAX_BYTES)[0])
     except FileNotFoundError:
         code, found, hint = "spec-missing", "no such file", "shardwright init NAME  writes a new environment"
     except UnicodeDecodeError as error:
         code, found = "spec-not-text", f"not UTF-8 text at byte {error.start}"
+        hint, line = "save the file as UTF-8", error.object.count(b"\n", 0, error.start) + 1
     except OSError as error:
         found = error.strerror or "not readable"
+        if error.errno == errno.EFBIG:
+            wanted, hint = f"at most {MAX_BYTES:,} bytes", "check that this is the right file"
     except ValueError:
         found = "a path with a NUL in it"
-    raise SpecError([Problem(code, "", found, "a YAML file that can be read", hint)], file=str(file))
+    raise SpecError([Problem(code, "", found, wanted, hint, line)], file=str(file))
 
 
 def named_platform(file: Path) -> object:

@@ -174,7 +174,7 @@ def obeyed(text: str, problem: Problem) -> str:
         ("name: staging", "name: Staging Cluster", "name-malformed"),
         ("product: valkey", "product: valky", "unknown-word"),
         ("replicas: 1", "replcas: 1", "unknown-key"),
-        ("shards: 3", 'shards: "3"', "wrong-type"),
+        ("shards: 3", 'shards: "3 "', "wrong-type"),
         ("spread: zone", "spread: zoen", "unknown-word"),
         ("zone: b,", "zone: a,", "spread-infeasible"),
         ("maxmemory: 1gb", "maxmemroy: 1gb", "setting-unknown"),

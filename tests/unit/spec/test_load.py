@@ -27,7 +27,7 @@ from shardwright.spec.model import (
     Transport,
 )
 from shardwright.spec.mounts import MountSpec
-from shardwright.spec.spec_text import MAX_BYTES
+from shardwright.spec.yaml_lines import MAX_BYTES
 
 HERE = Path(__file__).parent
 REPOSITORY = HERE.parents[2]

@@ -46,7 +46,7 @@ def test_json_is_read_as_json_does(data: dict[str, object]) -> None:
 
 @given(st.dictionaries(words, values, min_size=1, max_size=4))
 def test_what_another_library_writes_is_read_back(data: dict[str, object]) -> None:
-    document = read_yaml(pyyaml.safe_dump(data, allow_unicode=True))
+    document = read_yaml(pyyaml.safe_dump(data, allow_unicode=True), spec=False)
     assert document.problems == []
     assert document.data == data
 
@@ -168,7 +168,7 @@ def test_the_limit_of_depth_is_where_it_is_said_to_be() -> None:
         ("a: 1\n---\nb: 2", "yaml-several-documents", 2),
         ("%YAML 1.1\n---\na: 1", "yaml-version", 2),
         ("? [a, b]\n: 1", "yaml-key-not-text", 1),
-        ("a: \x07", "yaml-character", 0),
+        ("a: \x07", "yaml-character", 1),
         ("a: !!int 3", "yaml-tag", 1),
         ("a: !x {b: 1}", "yaml-tag", 1),
         ("!x\na: 1", "yaml-tag", 1),

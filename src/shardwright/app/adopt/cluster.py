@@ -31,9 +31,8 @@ from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec, Domain
 from shardwright.spec.regular_files import read_regular
 from shardwright.spec.scaffold import refuse_existing, write_pair
-from shardwright.spec.security import ask_for
+from shardwright.spec.security import MAX_FILE, ask_for, password_line
 
-MAX_PASSWORD_FILE = 4_096
 _POD = re.compile(r"([^.]*)\.(svc|pod)(\.|$)")
 
 
@@ -58,11 +57,10 @@ class PasswordSource:
         if self.file is None:
             return None
         try:
-            text = read_regular(self.file, MAX_PASSWORD_FILE)[0].decode("utf-8-sig")
+            return Secret(password_line(read_regular(self.file, MAX_FILE)[0]))
         except (OSError, ValueError) as error:
             found = f"{self.file}: {getattr(error, 'strerror', '') or 'not text in UTF-8'}"
             raise _wrong("password-file", found, "a file with one line") from error
-        return Secret(text.removesuffix("\n").removesuffix("\r"))
 
     def section(self) -> str:
         """Return the source as a spec has it; empty if there is no password."""

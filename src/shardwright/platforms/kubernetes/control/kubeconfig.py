@@ -128,7 +128,7 @@ def _usual() -> list[str]:
 
 def _parsed(path: Path) -> Entry:
     try:
-        data = read_yaml(path.read_text("utf-8")).data
+        data = read_yaml(path.read_text("utf-8"), spec=False).data
     except (OSError, UnicodeDecodeError) as error:
         raise _invalid(path, f"it can't be read: {error}", "look at its owner and mode") from error
     if not isinstance(data, dict):
