@@ -1,4 +1,4 @@
-"""Sums up what scripts/test ran: what failed, what could not be run and why, and the counts as the last line.
+"""Sums up what scripts/test ran: times, what failed, what could not be run and why, and the counts as the last line.
 
 Reads pytest's JUnit files and the notes that scripts/test leaves beside them. A section without results, or that ended
 badly although all its tests passed, counts as one failure: silence is no success. Exit code 0: nothing failed.
@@ -24,6 +24,7 @@ class Sum:
     passed: int = 0
     failures: list[str] = field(default_factory=list)
     skips: Counter[str] = field(default_factory=Counter)
+    seconds: dict[str, int] = field(default_factory=dict)
 
 
 def read_section(total: Sum, results: Path, name: str, code: int) -> None:
@@ -76,8 +77,13 @@ def main(results: Path) -> int:
                 total.failures.append(what)
             case ["not run", what, reason]:
                 total.skips[f"{what}: {reason}"] += 1
+            case ["time", what, seconds]:
+                total.seconds[what] = int(seconds)
             case other:
                 total.failures.append(f"scripts/test left a note that says nothing: {other}")
+    print("\n==== minutes and seconds; sections overlap ====\n")
+    for what, seconds in total.seconds.items():
+        print(f"{seconds // 60:3}:{seconds % 60:02}  {what}")
     print("\n==== summary ====\n")
     for failure in total.failures:
         print(f"FAILED  {failure}")

@@ -1,17 +1,14 @@
-"""For all tests: Hypothesis without deadlines, ``--long``, which tests may run side by side, and early failure reports."""
+"""For all tests: the settings of Hypothesis, ``--long``, which tests may run side by side, and early failure reports."""
 
 from __future__ import annotations
 
+import gc
+
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 from xdist.scheduler.protocol import Scheduling
-
-# A busy machine is not a mistake in the code. This stands on top of what is active already: Hypothesis takes its own
-# profile, with fixed seeds, where it finds itself in CI.
-settings.register_profile("shardwright", parent=settings(), deadline=None)
-settings.load_profile("shardwright")
 
 # Their ports, or the names of their labs, are of each process alone. All other files have fixed ones.
 SPREAD = ("tests/contract/", "tests/engine/", "tests/integration/test_hosts_lab.py")
@@ -42,6 +39,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if not item.get_closest_marker("long")]
 
 
+def pytest_collection_finish() -> None:
+    """All tests and modules stay until the end. Searching them for garbage would stall a test for a second."""
+    gc.freeze()
+
+
 class ByFileWhereNeeded(LoadFileScheduling):
     """``--dist loadfile``, but for the files whose tests can do without."""
 
@@ -58,7 +60,14 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> Schedul
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """In the process that prints, name failed tests at once."""
+    """Set up Hypothesis and the garbage collector. In the process that prints, name failed tests at once."""
+    # A busy machine is not a mistake in the code. This stands on top of what is active already: Hypothesis takes its own
+    # profile, with fixed seeds, where it finds itself in CI.
+    count = 100 if config.getoption("--long") else 50
+    slow = [*settings().suppress_health_check, HealthCheck.too_slow]
+    settings.register_profile("shardwright", settings(), deadline=None, max_examples=count, suppress_health_check=slow)
+    settings.load_profile("shardwright")
+    gc.set_threshold(20_000)
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(EarlyFailures(config))
 

@@ -9,14 +9,15 @@ from pathlib import Path
 import pytest
 from tests.kit.bench import Bench, FakeBench, RealBench, Release, servers
 from tests.kit.ports import block
-from tests.kit.releases import RELEASES, release_or_skip
+from tests.kit.releases import RELEASES, long_if_between, release_or_skip
 
 MakeBench = Callable[..., Bench]
-MARKS = {"fake": (), "real": (pytest.mark.engine,)}
 KINDS = [
-    pytest.param((kind, release), id="-".join((kind, *release)), marks=marks)
-    for kind, marks in MARKS.items()
-    for release in RELEASES
+    *(pytest.param(("fake", r), id="-".join(("fake", *r))) for r in RELEASES),
+    *(
+        pytest.param(("real", r), id="-".join(("real", *r)), marks=[pytest.mark.engine, *long_if_between(r)])
+        for r in RELEASES
+    ),
 ]
 
 

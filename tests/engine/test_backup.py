@@ -307,7 +307,6 @@ def test_one_shard_comes_back_and_newer_keys_stay(folder: Path, other: Site) -> 
         assert clients.dbsize(target_nodes="primaries") == lost["counts"]["keys"]
 
 
-@pytest.mark.long
 def test_a_killed_restore_is_not_proved_and_the_next_one_continues(folder: Path, other: Site, tmp_path: Path) -> None:
     assert killed(2, "after", "tool", *RESTORE, str(other.directory), "--from", str(folder)).returncode == -9
     verified = run("verify", str(other.directory), "--reports", str(tmp_path))

@@ -298,9 +298,12 @@ def test_another_machine_takes_the_place_of_a_dead_one(tmp_path: Path, binary: P
         assert_kept(made, pairs)
 
 
-def test_a_forgotten_host_that_comes_back_is_reported_and_removed(tmp_path: Path) -> None:
-    """It still knows the others, and introduces itself as soon as their ban is over: takes 80 s."""
-    with formed(tmp_path, 7, timeout=SHORT) as made:
+def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It still knows the others, and introduces itself as soon as their ban is over."""
+    monkeypatch.setattr("shardwright.modes.cluster.control.run.BAN", 25.0)
+    with formed(tmp_path, 7, settings={"cluster-blacklist-ttl": "8"}, timeout=SHORT) as made:
         dead = next(n for n in FIRST if made[n].info("replication")["role"] == "slave")
         old = made[dead].execute_command("CLUSTER MYID")
         made.servers[dead].kill()

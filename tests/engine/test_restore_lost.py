@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -10,8 +11,8 @@ from typing import Any
 import pytest
 import redis
 from tests.kit.backups import PASSWORD, Site, backed_up, fill_in
-from tests.kit.clusters import client, lab, nodes_of
-from tests.kit.releases import each_release
+from tests.kit.clusters import client, codes, lab, nodes_of
+from tests.kit.releases import releases
 from tests.kit.stale_readers import stale_readers
 from tests.kit.waiting import wait_for
 
@@ -54,15 +55,15 @@ def lose(site: Site, *slots: int) -> list[int]:
     return ports
 
 
-def restore(site: Site, *allow: str, backups: bool = True) -> set[str]:
-    """Deploy with the backups. Returns the codes of the findings."""
+def restore(site: Site, *allow: str, backups: bool = True, errors: Collection[str] = ()) -> set[str]:
+    """Deploy with the backups, and find no errors but these. Returns the codes of the findings."""
     here, server = site.directory, site.made.servers[0].binary
     environment, options = load(here / "cluster.yml"), Options(("loses-shard", *allow), reports=here, server=server)
     if backups:
         options = prepare(environment, here / "sets", options)
     with open_platform(environment, lock=True, restart=False, say=print) as (there, platform):
         report = deploy(Session(there, platform, Command.DEPLOY, options)).report
-    assert report.healthy, report
+    assert (report.healthy, codes(report, "error")) == (not errors, {*errors}), report
     return {finding.code for finding in report.findings}
 
 
@@ -93,15 +94,13 @@ def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
         assert site.clients().exists(*KEYS) == 0
 
 
-@pytest.mark.long
-@each_release
+@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0"))
 def test_two_lost_shards_come_back_together(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, 5, replicas=0, password=PASSWORD, binary=binary) as made:
         assert_comes_back(saved(Site(made, tmp_path, "lost", replicas=0)), 8_000, 16_000)
 
 
-@pytest.mark.long
-@each_release
+@releases("valkey-9.1", long=("redis-7.0", "valkey-8.1", "redis-8.0"))
 @pytest.mark.parametrize("phase", ["give up lost shards", "assign slots"])
 def test_a_new_primary_restarts_with_all_keys(
     tmp_path: Path, binary: Path, phase: str, monkeypatch: pytest.MonkeyPatch
@@ -130,9 +129,8 @@ def test_a_new_primary_restarts_with_all_keys(
             assert (clients.dbsize(target_nodes="primaries"), seen["wrong"]) == (keys, 0)
 
 
-@pytest.mark.long
 def test_a_slot_that_was_leaving_the_lost_shard_is_restored_too(tmp_path: Path) -> None:
-    """A survivor has one key of it, but that does not make it the whole slot."""
+    """A survivor has one key of it, but that does not make it the whole slot. Its copy may be newer, so it stays."""
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = Site(made, tmp_path, "lost", replicas=0)
         with site.clients() as clients:
@@ -142,12 +140,12 @@ def test_a_slot_that_was_leaving_the_lost_shard_is_restored_too(tmp_path: Path) 
         target.execute_command("CLUSTER SETSLOT", 7365, "IMPORTING", source.execute_command("CLUSTER MYID"))
         target.pipeline(transaction=False).execute_command("ASKING").set("{c}moved", 2).execute()
         lose(site, 7365)
-        restore(site)
+        restore(site, errors={"keys-hidden"})
+        assert target.execute_command("CLUSTER COUNTKEYSINSLOT", 7365) == 1
         with site.clients() as clients:
             assert clients.mget("{c}stayed", "{c}moved") == [b"1", b"2"]
 
 
-@pytest.mark.long
 def test_a_deploy_does_not_serve_what_a_failed_restore_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost", replicas=0))
@@ -172,7 +170,6 @@ def test_a_deploy_does_not_serve_what_a_failed_restore_left(tmp_path: Path, monk
         }
 
 
-@pytest.mark.long
 def test_other_keys_and_a_cluster_without_survivors_are_refused(tmp_path: Path) -> None:
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost", replicas=0))

@@ -51,7 +51,6 @@ def assert_whole(machine: Machine) -> None:
     assert machine.planned() == ""
 
 
-@pytest.mark.long
 @releases("valkey-9.1")
 def test_a_deadlock_without_a_primary_is_ended(machine: Machine) -> None:
     form(machine)
@@ -62,8 +61,7 @@ def test_a_deadlock_without_a_primary_is_ended(machine: Machine) -> None:
     assert_whole(machine)
 
 
-@pytest.mark.long
-@both
+@releases("redis-7.0", long=("valkey-9.1",))
 def test_a_sentinel_that_names_another_primary_is_corrected(machine: Machine) -> None:
     form(machine)
     stray = machine.at(machine.sentinel_ports[1])
@@ -75,7 +73,6 @@ def test_a_sentinel_that_names_another_primary_is_corrected(machine: Machine) ->
     assert_whole(machine)
 
 
-@pytest.mark.long
 @releases("valkey-9.1")
 def test_of_two_writable_servers_the_user_names_one(machine: Machine) -> None:
     first, second, _ = machine.ports
@@ -91,8 +88,7 @@ def test_of_two_writable_servers_the_user_names_one(machine: Machine) -> None:
     assert_whole(machine)
 
 
-@pytest.mark.long
-@both
+@releases("valkey-9.1", long=("redis-7.0",))
 def test_all_restart_with_new_addresses(machine: Machine) -> None:
     form(machine)
     for port in [*machine.running]:
@@ -103,8 +99,7 @@ def test_all_restart_with_new_addresses(machine: Machine) -> None:
     assert_whole(machine)
 
 
-@pytest.mark.long
-@both
+@releases("redis-7.0", long=("valkey-9.1",))
 def test_a_sentinel_with_a_wrong_password_is_corrected(machine: Machine) -> None:
     form(machine)
     stray = machine.at(machine.sentinel_ports[1])
@@ -115,7 +110,6 @@ def test_a_sentinel_with_a_wrong_password_is_corrected(machine: Machine) -> None
     assert_whole(machine)
 
 
-@pytest.mark.long
 @releases("redis-7.0")
 def test_a_primary_that_does_not_pause_writes_is_not_replaced(machine: Machine) -> None:
     form(machine)
@@ -126,7 +120,6 @@ def test_a_primary_that_does_not_pause_writes_is_not_replaced(machine: Machine) 
     assert machine.primary() == old
 
 
-@pytest.mark.long
 @releases("valkey-9.1")
 def test_the_last_linked_replica_restarts_only_when_another_one_has_a_copy(machine: Machine) -> None:
     form(machine)
@@ -151,8 +144,7 @@ def let_primary_leave(machine: Machine) -> None:
     machine.start()
 
 
-@pytest.mark.long
-@both
+@releases("valkey-9.1", long=("redis-7.0",))
 def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) -> None:
     old = machine.at(machine.ports[0])
     let_primary_leave(machine)

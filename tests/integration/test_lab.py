@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -227,7 +228,12 @@ def test_up_leaves_running_hosts_alone(lab: Lab, three: list[LabHost]) -> None:
 
 
 @pytest.mark.lab
-def test_down_leaves_nothing_behind(lab: Lab, three: list[LabHost]) -> None:
+def test_down_leaves_nothing_behind(lab: Lab, three: list[LabHost], request: pytest.FixtureRequest) -> None:
+    kept = lab.home.with_name(f"{lab.name}-kept")  # or the lab of another test takes this network at once
+    kept.mkdir(exist_ok=True)
+    request.addfinalizer(lambda: shutil.rmtree(kept))
+    (kept / "draft").write_bytes((lab.home / "network.json").read_bytes())
+    (kept / "draft").replace(kept / "network.json")
     lab.faults.mount_disk(three[0], "/srv")
     name = three[0].machine.unique.removesuffix("-h1")
     looked = ("netns list", "-brief link", "route")
@@ -235,10 +241,10 @@ def test_down_leaves_nothing_behind(lab: Lab, three: list[LabHost]) -> None:
     lab.down()
     assert not [look for look in looked if name in addresses_of(look)]
     rules = subprocess.run(["iptables-save"], capture_output=True, text=True, check=True).stdout
-    assert three[0].address.rsplit(".", 1)[0] not in rules
+    assert three[0].address.rsplit(".", 1)[0] + "." not in rules
     assert str(lab.home) not in Path("/proc/mounts").read_text()
-    commands = [file.read_bytes() for file in Path("/proc").glob("[0-9]*/cmdline") if file.exists()]
-    assert not [command for command in commands if f"--machine={name}-".encode() in command]
+    commands = subprocess.run(["ps", "-ewwo", "args"], capture_output=True, check=True).stdout
+    assert f"--machine={name}-".encode() not in commands
     assert not list(Path("/sys/fs/cgroup").glob(f"*/shardwright-lab/{name}-*"))
     assert not lab.home.exists()
     assert list(cache_dir().glob("root-bookworm-*"))

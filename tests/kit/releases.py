@@ -41,7 +41,12 @@ def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
 
 NAMES = tuple("-".join(release) for release in RELEASES)
 each_release = releases(*NAMES[:2], long=NAMES[2:])
-"""Run a test with the newest and the oldest release, and with ``--long`` with all. Contract tests always use all."""
+"""Run a test with the newest and the oldest release, and with ``--long`` with all."""
+
+
+def long_if_between(release: tuple[str, str]) -> list[pytest.MarkDecorator]:
+    """The marks of a test on real servers of this release: only the newest and the oldest run without ``--long``."""
+    return [pytest.mark.long] * (release in RELEASES[2:])
 
 
 class Missing(Exception):

@@ -7,6 +7,7 @@ from itertools import product
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.domain_losses import failovers_for_majority
@@ -59,7 +60,7 @@ def unevenness(topology: Topology, leading: Leading) -> tuple[list[int], list[in
 
 
 @given(clusters())
-@settings(max_examples=150, deadline=None)
+@examples(150)
 def test_primaries_are_as_even_as_possible_with_the_fewest_failovers(cluster) -> None:
     topology, leading, able = cluster
     changes = dict(even_failovers(topology, leading, able))

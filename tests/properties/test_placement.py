@@ -6,8 +6,9 @@ from collections import Counter
 from dataclasses import replace
 from itertools import permutations
 
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 
 from shardwright.app.environment import topology_of
 from shardwright.model.seat import Seat
@@ -93,7 +94,7 @@ def test_deterministic(wanted: ClusterSpec) -> None:
 
 
 @given(specs())
-@settings(max_examples=400)
+@examples(400)
 def test_domains_are_kept_apart_wherever_that_is_possible(wanted: ClusterSpec) -> None:
     topology = topology_of(wanted)
     for level in (Domain.HOST, Domain.RACK, Domain.ZONE):

@@ -6,8 +6,9 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 from tests.kit.stepwise import Stepwise
 
 from shardwright.errors import PlanError
@@ -121,7 +122,7 @@ def test_one_state_has_one_plan(start: tuple[Topology, Stepwise]) -> None:
 
 
 @given(starts())
-@settings(max_examples=60)
+@examples(60)
 def test_a_plan_ends_in_the_topology_and_the_next_one_is_empty(start: tuple[Topology, Stepwise]) -> None:
     """Each step is checked on the way: no served slot loses its owner, and no key is lost."""
     topology, world = start
@@ -144,7 +145,7 @@ def test_a_plan_ends_in_the_topology_and_the_next_one_is_empty(start: tuple[Topo
 
 
 @given(starts())
-@settings(max_examples=60)
+@examples(60)
 def test_what_is_printed_is_what_happens(start: tuple[Topology, Stepwise]) -> None:
     topology, world = start
     printed = planned(topology, world)
@@ -226,7 +227,7 @@ DEFECTS = [
 
 
 @given(topologies(), st.sampled_from(DEFECTS), st.data())
-@settings(max_examples=100)
+@examples(100)
 def test_any_one_defect_of_a_healthy_cluster_is_an_error(topology: Topology, defect: str, data: st.DataObject) -> None:
     observed = formed(topology)
     assert verify(topology, merge_views(observed)).healthy

@@ -6,8 +6,9 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 from tests.kit.fake_cluster.pods import FakePods
 from tests.kit.stepwise import Stepwise
 
@@ -98,7 +99,7 @@ def steps_of(made: Plan) -> list[tuple[str, frozenset[str]]]:
 
 
 @given(changes())
-@settings(max_examples=80)
+@examples(80)
 def test_a_resharding_ends_in_the_topology_and_spares_are_isolated(change: tuple[Stepwise, Topology]) -> None:
     """No served slot loses its owner and no key is lost on the way: the world asserts that at each step."""
     world, wanted = change
@@ -118,7 +119,7 @@ def test_a_resharding_ends_in_the_topology_and_spares_are_isolated(change: tuple
 
 
 @given(changes())
-@settings(max_examples=80)
+@examples(80)
 def test_no_more_slots_move_than_necessary(change: tuple[Stepwise, Topology]) -> None:
     world, wanted = change
     owners = {e: s.owned.bit_count() for e, s in world.servers.items() if s.owned}
@@ -134,7 +135,7 @@ def test_no_more_slots_move_than_necessary(change: tuple[Stepwise, Topology]) ->
 
 
 @given(changes(printed=True))
-@settings(max_examples=80)
+@examples(80)
 def test_what_is_printed_is_what_happens(change: tuple[Stepwise, Topology]) -> None:
     world, wanted = change
     _, printed = planned(wanted, world)
@@ -232,7 +233,7 @@ def primaries(world: Stepwise) -> dict[Seat, str | None]:
 
 
 @given(changes(), st.data())
-@settings(max_examples=80)
+@examples(80)
 def test_stopped_after_any_steps_it_still_ends_there(change: tuple[Stepwise, Topology], data: st.DataObject) -> None:
     world, wanted = change
     _, made = planned(wanted, world)

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.stepwise import Stepwise
 from tests.properties.test_planning import steps_of
@@ -80,7 +81,7 @@ def finish(topology: Topology, world: Stepwise) -> None:
 
 
 @given(scenes())
-@settings(max_examples=80, deadline=None)
+@examples(80)
 def test_all_outdated_servers_restart_and_the_printed_plan_is_what_happens(scene: tuple[Topology, Stepwise]) -> None:
     topology, world = scene
     outdated = world.old
@@ -96,7 +97,7 @@ def test_all_outdated_servers_restart_and_the_printed_plan_is_what_happens(scene
 
 
 @given(scenes())
-@settings(max_examples=30, deadline=None)
+@examples(30)
 def test_one_server_restarts_first_if_all_are_outdated(scene: tuple[Topology, Stepwise]) -> None:
     topology, world = scene
     for seat in topology.nodes:
@@ -109,7 +110,7 @@ def test_one_server_restarts_first_if_all_are_outdated(scene: tuple[Topology, St
 
 
 @given(scenes(), st.data())
-@settings(max_examples=60, deadline=None)
+@examples(60)
 def test_killed_after_any_steps_of_any_phase_it_still_ends(
     scene: tuple[Topology, Stepwise], data: st.DataObject
 ) -> None:
@@ -126,7 +127,7 @@ def test_killed_after_any_steps_of_any_phase_it_still_ends(
 
 
 @given(scenes(), st.data())
-@settings(max_examples=40, deadline=None)
+@examples(40)
 def test_a_failover_between_two_phases_changes_the_rest_and_nothing_else(
     scene: tuple[Topology, Stepwise], data: st.DataObject
 ) -> None:
@@ -145,7 +146,7 @@ def test_a_failover_between_two_phases_changes_the_rest_and_nothing_else(
 
 
 @given(scenes(), st.integers(1, 3))
-@settings(max_examples=40, deadline=None)
+@examples(40)
 def test_a_spare_restarts_before_it_joins_the_cluster(scene: tuple[Topology, Stepwise], more: int) -> None:
     """A spare may run with another bus port, or be of a version that can follow nobody: nothing may hang on it."""
     topology, world = scene

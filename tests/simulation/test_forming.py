@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulations import deploy, interrupted, judge, servers_for, shape, watch_owners
@@ -19,7 +20,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 
 THREE = topology(3, 1)
-quickly = settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+quickly = examples(25)
 
 
 def effects_of(wanted: Topology) -> int:
@@ -57,17 +58,22 @@ def test_fresh_servers_become_the_topology_and_a_second_run_changes_nothing(want
     assert breaches == []
 
 
-@pytest.mark.parametrize("mode", MODES)
-@pytest.mark.parametrize("number", range(1, EFFECTS + 1))
-def test_killed_at_every_effect_the_next_run_ends_the_same(number: int, mode: str) -> None:
+@pytest.fixture(scope="module")
+def undisturbed() -> object:
     reference = servers_for(THREE)
     deploy(THREE, reference)
+    return shape(THREE, reference)
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("number", range(1, EFFECTS + 1))
+def test_killed_at_every_effect_the_next_run_ends_the_same(number: int, mode: str, undisturbed: object) -> None:
     cluster = servers_for(THREE)
     breaches = watch_owners(cluster)
     interrupted(THREE, cluster, Fault(number, mode))
     deploy(THREE, cluster)
     assert judge(THREE, cluster) == []
-    assert shape(THREE, cluster) == shape(THREE, reference)
+    assert shape(THREE, cluster) == undisturbed
     assert deploy(THREE, cluster)[1].effects == 0
     assert breaches == []
 

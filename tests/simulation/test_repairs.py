@@ -6,7 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
+from tests.kit.examples import examples
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import is_effect
 from tests.kit.simulations import CALM, judge, planned, servers_for
@@ -28,7 +29,7 @@ Change = tuple[Seat, Command]
 LOSSY = [Network(seed, (0.0002, 0.05), 0.05) for seed in (0, 1, 3, 5, 6, 7)]
 """In which a run gets through: the run that sent a MEET which is lost, as with 2 and 4, does not send it again."""
 THREE = topology(3, 1)
-quickly = settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+quickly = examples(15)
 
 
 class Wiretap(Wrapping):

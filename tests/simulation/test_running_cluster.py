@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from tests.kit.accounting import Account, FakeClient, TransportClient, Writer
+from tests.kit.examples import examples
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.simulations import CALM, deploy, judge, planned, servers_for, watch_owners
@@ -23,7 +24,7 @@ from shardwright.modes.run_context import RunContext
 
 THREE = topology(3, 1)
 PERSISTENT = {"appendonly": "yes"}
-quickly = settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+quickly = examples(15)
 
 
 def running(wanted: Topology = THREE, network: Network = CALM, **options: object) -> FakeCluster:

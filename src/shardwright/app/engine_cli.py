@@ -68,6 +68,8 @@ def run_cli(
     """
     program = next((found for name in PROGRAMS if (found := shutil.which(name))), None)
     if program is None:
+        if not words:  # like those programs, it opens no prompt on a server that does not answer
+            _run_prompt(session, seat, [["PING"]], lambda _: None)
         return _run_prompt(session, seat, [words] if words else _lines(seat, ask), say)
     signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is for the program, which does not inherit this handler
     try:

@@ -150,7 +150,10 @@ class Machine:
         self.merged.mkdir(exist_ok=True)
         lower = ":".join(self.record().layers)
         options = f"lowerdir={lower},upperdir={self.home}/upper,workdir={self.home}/work"
-        run("mount", "-t", "overlay", "overlay", "-o", options, self.merged)
+        # With `volatile`, no sync waits for the disk. It leaves a mark that refuses the next mount.
+        shutil.rmtree(self.home / "work/work/incompat", ignore_errors=True)
+        volatile = ",volatile" * (tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (5, 10))
+        run("mount", "-t", "overlay", "overlay", "-o", options + volatile, self.merged)
 
     def boot(self) -> None:
         """Boot with the current disk. Returns when systemd reports that the host is running.

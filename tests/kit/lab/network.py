@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import json
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -137,7 +138,10 @@ def network_of(lab: Path) -> Network:
     with locked(cache_dir() / "networks.lock"):
         if record.exists():
             return Network(int(json.loads(record.read_text())["index"]))
-        taken = {json.loads(f.read_text())["index"] for f in lab.parent.glob("*/network.json")}
+        taken = set()
+        for other in lab.parent.iterdir() if lab.parent.exists() else ():
+            with suppress(FileNotFoundError, NotADirectoryError):  # no lab, or one that goes down just now
+                taken.add(json.loads((other / "network.json").read_text())["index"])
         routes = json.loads(run("ip", "-json", "-4", "route", "show", "table", "all").stdout)
         used = [_route(route["dst"]) for route in routes if route.get("dst", "default") != "default"]
         # The first network is reserved for the default lab, because inventories/lab has its addresses.

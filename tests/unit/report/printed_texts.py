@@ -7,6 +7,7 @@ import re
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -24,6 +25,7 @@ class Text:
     general: bool = False
 
 
+@cache
 def texts() -> list[Text]:
     """Every string of the source but docstrings, the catalogue of codes, the scripts for hosts, golden reports."""
     found = [text for file, tree, constants in _modules() for text in _strings(file, tree, constants)]

@@ -55,7 +55,6 @@ FOREIGN = {
 ENV = {"SHARDWRIGHT_PASSWORD": "correct horse battery staple"}
 
 
-TEXTS = texts()
 ARGUMENT = re.compile(r"-.*|[A-Z][A-Z:=@-]*|.*/.*")
 """What is of a command, and not of the sentence that it stands in: an option, a placeholder, a path."""
 
@@ -81,7 +80,7 @@ def refusal(command: click.Command, words: list[str], text: Text) -> str:
 
 
 def test_commands_that_texts_name_can_be_typed() -> None:
-    said = [(text, words) for text in TEXTS for words in commands("shardwright", text.words) if words[0] not in PROSE]
+    said = [(text, words) for text in texts() for words in commands("shardwright", text.words) if words[0] not in PROSE]
     assert len(said) > 60
     wrong = [(text.place, words, why) for text, words in said if (why := refusal(main, words, text))]
     assert wrong == []
@@ -100,11 +99,11 @@ def pyinfra_options() -> frozenset[str]:
 
 
 def test_runs_of_pyinfra_that_texts_name_can_be_typed() -> None:
-    runs = [words for text in TEXTS for words in commands("pyinfra", text.words) if "-y" in words]
+    runs = [words for text in texts() for words in commands("pyinfra", text.words) if "-y" in words]
     assert len(runs) > 3
     assert {word for words in runs for word in words if word.startswith("-")} - pyinfra_options() == set()
     assert {words[-2].rpartition("/")[2] for words in runs} == {"inventory.py"}
-    scripts = {name for text in TEXTS for name in re.findall(r"\bdeploy/([a-z_]+\.py)", text.words)}
+    scripts = {name for text in texts() for name in re.findall(r"\bdeploy/([a-z_]+\.py)", text.words)}
     assert scripts - {file.name for file in (ROOT / "deploy").glob("*.py")} == set()
 
 
@@ -115,7 +114,7 @@ def options(command: click.Command) -> set[str]:
 
 
 def test_options_that_texts_name_exist() -> None:
-    sentences = [text for text in TEXTS if " " in text.words]
+    sentences = [text for text in texts() if " " in text.words]
     named = {(text.place, option) for text in sentences for option in re.findall(r"(?<!\S)--[a-z][a-z-]+", text.words)}
     known = options(main) | pyinfra_options() | FOREIGN
     assert len(named) > 60
@@ -123,17 +122,17 @@ def test_options_that_texts_name_exist() -> None:
 
 
 def test_data_and_hazards_that_texts_name_are_known() -> None:
-    data = {name for text in TEXTS for name in re.findall(r"--data ([a-z_]+)=", text.words)}
+    data = {name for text in texts() for name in re.findall(r"--data ([a-z_]+)=", text.words)}
     assert len(data) > 7
     assert data - NAMES == set()
-    hazards = {name for text in TEXTS for name in re.findall(r"(?:--allow |\ballow=)([a-z][a-z-]+)", text.words)}
+    hazards = {name for text in texts() for name in re.findall(r"(?:--allow |\ballow=)([a-z][a-z-]+)", text.words)}
     assert len(hazards) > 12
     assert hazards - CONSENTS == set()
 
 
 def test_codes_and_pages_that_texts_name_exist() -> None:
-    assert [text for text in TEXTS if re.search(r"\bdocs/[\w/-]+\.\w+", text.words)] == []  # users have no such files
-    named = {found for text in TEXTS for found in EXPLAINED.findall(text.words)}
+    assert [text for text in texts() if re.search(r"\bdocs/[\w/-]+\.\w+", text.words)] == []  # users have no such files
+    named = {found for text in texts() for found in EXPLAINED.findall(text.words)}
     pages = {name: title for name, title in named if name not in catalogue()}
     assert len(pages) > 5
     for name, title in pages.items():

@@ -6,8 +6,9 @@ import json
 from pathlib import Path
 
 import yaml as pyyaml
-from hypothesis import HealthCheck, example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
+from tests.kit.examples import examples
 
 from shardwright.app.environment import topology_of
 from shardwright.errors import SpecError
@@ -76,21 +77,21 @@ def test_any_text(text: str) -> None:
 
 
 @given(st.text("{}[]:,-&*!|>'\"%@#? \n\tab1~.<=", max_size=60))
-@settings(max_examples=500)
+@examples(500)
 def test_any_text_of_yamls_own_characters(text: str) -> None:
     outcome(text)
     outcome("name: " + text)
 
 
 @given(documents)
-@settings(max_examples=300, suppress_health_check=[HealthCheck.too_slow])
+@examples(300)
 def test_any_tree_of_known_fields(data: dict[str, object]) -> None:
     outcome(pyyaml.safe_dump(data, allow_unicode=True))
     outcome(json.dumps(data))
 
 
 @given(st.sampled_from([FULL, MINIMAL]), st.data())
-@settings(max_examples=400)
+@examples(400)
 def test_a_good_file_with_a_bad_edit(text: str, data: st.DataObject) -> None:
     start = data.draw(st.integers(0, len(text)))
     end = data.draw(st.integers(start, min(len(text), start + 12)))
@@ -98,7 +99,7 @@ def test_a_good_file_with_a_bad_edit(text: str, data: st.DataObject) -> None:
 
 
 @given(st.sampled_from([FULL, MINIMAL]), trees, st.data())
-@settings(max_examples=300)
+@examples(300)
 def test_a_good_file_with_a_bad_field(text: str, tree: object, data: st.DataObject) -> None:
     document = pyyaml.safe_load(text)
     place_in = document
