@@ -30,6 +30,15 @@ _OPTIONS = {
     "user": "user",
     "userknownhostsfile": "known_hosts",
 }
+_CONVERSIONS: dict[str, Callable[[Any], Any]] = {
+    "port": number,
+    "sudo": truth,
+    "strict_host_key": truth,
+    "user": str,
+    "jump": str,
+    **dict.fromkeys(("key", "known_hosts", "config"), path_of),
+}
+"""For each field of `ssh`, what makes its value from the inventory's."""
 
 
 def entries_of(hosts: Sequence[InventoryHost], tool: Tool, section: InventorySection) -> list[dict[str, Any]]:
@@ -72,9 +81,7 @@ def _login(host: InventoryHost, tool: Tool) -> dict[str, Any]:
             login[name] = value
     if login.get("strict_host_key") in ("accept-new", "ask"):
         login["strict_host_key"] = login["strict_host_key"] == "ask"
-    conversions: dict[str, Callable[[Any], Any]]
-    conversions = {"port": number, "sudo": truth, "strict_host_key": truth, "user": str, "jump": str}
-    return {name: conversions.get(name, path_of)(value) for name, value in login.items()}
+    return {name: _CONVERSIONS[name](value) for name, value in login.items()}
 
 
 def _ssh_arguments(text: str) -> dict[str, str]:

@@ -128,7 +128,7 @@ class Environment:
             return ""
         for host in self.spec.hosts if self.origin else ():
             fields = (host.name, host.address, host.ports, host.zone, host.rack, host.hostname, host.leaving)
-            digest.update(json.dumps(fields).encode())
+            digest.update(json.dumps((*fields, host.sentinel)).encode())
         return digest.hexdigest()
 
     @property

@@ -22,6 +22,7 @@ CONSENTS = frozenset(
         "evicts-keys",
         "exceeds-memory",
         "fences-node",
+        "forgets-host",
         "keeps-data-on-nfs",
         "keeps-data-on-slow-storage",
         "kills-primary",

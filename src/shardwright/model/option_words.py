@@ -21,7 +21,7 @@ INVENTORY = f"{ENVIRONMENT}/inventory.py"
 UNSAVED = "SPEC.yml"
 """Stands for a spec that was given as a mapping: the command line needs it as a file."""
 _USUAL_FILE = re.compile(r"(?<![\w./-])cluster\.yml\b")
-_DEPLOY_SCRIPT = re.compile(rf"pyinfra -y {re.escape(INVENTORY)} deploy/(cluster|drift)\.py")
+_DEPLOY_SCRIPT = re.compile(r"pyinfra\s-y\sinventories/NAME/inventory\.py\sdeploy/(cluster|drift)\.py")
 _VERBS = {"cluster": "deploy", "drift": "drift"}
 _ALLOW = re.compile(r"--data allow=([a-z-]+(?:,[a-z-]+)*)")
 

@@ -27,6 +27,7 @@ from shardwright.spec.schema import (
     ExportSection,
     HaproxySection,
     HostSection,
+    InventoryHostSection,
     InventorySection,
     KubernetesSection,
     NodeSection,
@@ -79,6 +80,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
 }
 _ITEMS: Mapping[str, type[Section]] = {
     "hosts[]": HostSection,
+    "inventory hosts[]": InventoryHostSection,
     "storage[]": StorageSection,
     "mounts[]": MountSection,
 }
@@ -250,9 +252,10 @@ def _items(made: Draft, name: str, value: list[object]) -> None:
         made.refuse(f"too-many-{name}", (name,), f"{len(value):,}", f"at most {limit:,}")  # don't validate them all
         return
     items = []
+    adapter = _adapter("inventory hosts[]" if name == "hosts" and made.inventory_names else f"{name}[]")
     for n, item in enumerate(value):
         try:
-            items.append((n, _validated(_adapter(f"{name}[]"), item)))
+            items.append((n, _validated(adapter, item)))
         except ValidationError as error:
             _report(made, (name, n), error)
     if name == "hosts":

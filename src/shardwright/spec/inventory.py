@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from shardwright.model.secret import Secret
+
 LOCAL = "@local"
 
 
@@ -33,6 +35,7 @@ _FIELDS = {
     "instances": ("shardwright_instances",),
     "ports": ("shardwright_ports",),
     "leaving": ("shardwright_leaving",),
+    "sentinel": ("shardwright_sentinel",),
     "spec": ("shardwright_spec",),
 }
 VARIABLES: Mapping[Tool, Mapping[str, tuple[str, ...]]] = {
@@ -125,7 +128,7 @@ def name_of(host: InventoryHost, tool: Tool) -> str:
 
 
 def entry_of(host: InventoryHost, tool: Tool) -> dict[str, Any]:
-    """The host as an entry of `hosts`, without its login. It has an `address` only if a variable sets one."""
+    """The host as an entry of `hosts`, without the fields of `ssh`. It has an `address` only if a variable sets one."""
     entry: dict[str, Any] = {"name": name_of(host, tool), "connect": host.target(tool)}
     for name, convert in (
         ("address", str),
@@ -135,9 +138,12 @@ def entry_of(host: InventoryHost, tool: Tool) -> dict[str, Any]:
         ("instances", number),
         ("ports", _numbers),
         ("leaving", truth),
+        ("sentinel", truth),
     ):
         if (value := host.value(tool, name)) is not None:
             entry[name] = convert(value)
+    if (password := host.value(tool, "sudo_password")) is not None:
+        entry["sudo_password"] = Secret(str(password))
     return entry
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 
@@ -31,7 +32,7 @@ from shardwright.spec.model import (
     Transport,
     UserSpec,
 )
-from shardwright.spec.schema import EngineSection, HostSection, PersistenceSection
+from shardwright.spec.schema import EngineSection, HostSection, InventoryHostSection, PersistenceSection
 from shardwright.spec.security_schema import SecuritySection
 from shardwright.spec.spec_text import spec_text
 from shardwright.spec.yaml_lines import read_yaml
@@ -160,10 +161,14 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         sentinel=sentinel.section_of(made),
         exporter=sidecar_checks.section_of(made, "exporter"),
         haproxy=sidecar_checks.section_of(made, "haproxy"),
+        from_inventory=bool(made.inventory_names),
     )
 
 
 def _host(made: Draft, host: HostSection) -> HostSpec:
+    ssh = spec_security.ssh_login(made, checks.ssh_of(made, host))
+    if isinstance(host, InventoryHostSection) and host.sudo_password is not None:
+        ssh = replace(ssh, sudo_password=host.sudo_password)
     return HostSpec(
         name=host.name,
         address=host.address,
@@ -171,7 +176,8 @@ def _host(made: Draft, host: HostSection) -> HostSpec:
         zone=host.zone,
         rack=host.rack,
         connect=host.connect or host.address,
-        ssh=spec_security.ssh_login(made, checks.ssh_of(made, host)),
+        ssh=ssh,
         leaving=host.leaving,
         hostname=host.hostname,
+        sentinel=isinstance(host, InventoryHostSection) and host.sentinel,
     )

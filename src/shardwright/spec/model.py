@@ -115,6 +115,8 @@ class HostSpec:
     ssh: Ssh = field(default_factory=Ssh)
     leaving: bool = False
     hostname: str = ""
+    sentinel: bool = False
+    """Whether the inventory asks for a Sentinel on this host."""
 
     @property
     def paths(self) -> tuple[tuple[str, str, str], ...]:
@@ -381,6 +383,8 @@ class ClusterSpec:
     exporter: Sidecar | None = None
     haproxy: Sidecar | None = None
     backup: BackupSchedule | None = None
+    from_inventory: bool = False
+    """Whether an inventory gave the hosts."""
 
     @property
     def nodes_wanted(self) -> int:

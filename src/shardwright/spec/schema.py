@@ -9,8 +9,9 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BeforeValidator, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, InstanceOf, model_validator
 
+from shardwright.model.secret import Secret
 from shardwright.spec import names, single_values
 from shardwright.spec.inventory import Tool
 from shardwright.spec.model import (
@@ -99,6 +100,13 @@ class HostSection(Section):
     @classmethod
     def _one_count(cls, data: Any) -> Any:
         return _instances_or_ports(data)
+
+
+class InventoryHostSection(HostSection):
+    """A host that an inventory gave. Unlike a file, an inventory may hold a secret, and its order decides nothing."""
+
+    sudo_password: InstanceOf[Secret] | None = None
+    sentinel: bool = Field(default=False, description="whether it gets a Sentinel before other hosts do")
 
 
 class InventorySection(Section):

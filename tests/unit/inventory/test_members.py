@@ -176,3 +176,15 @@ def test_kubernetes_nodes_that_the_inventory_lacks_are_left_out():
     pods = {"namespace": "db", "image": "valkey/valkey:9", "nodes": [{"name": "n1"}, {"name": "n2"}]}
     spec = {**BASE, "platform": "kubernetes", "kubernetes": pods}
     assert matches(spec, inventory(nodes=["n2", "@local"])) == {"n2": "n2"}
+
+
+def test_marked_hosts_get_the_sentinels():
+    def sentinels(marked):
+        members = [
+            (name, {"ssh_hostname": f"192.0.2.{ord(name)}", "shardwright_sentinel": name in marked}) for name in "dcba"
+        ]
+        spec = {**BASE, "mode": "sentinel", "replicas": 3, "hosts": {"group": "cache"}}
+        return [seat.host for seat in load_cluster(spec, inventory(cache=members), None)[0].mode.client_seats]
+
+    assert sentinels("") == ["a", "b", "c"]
+    assert sentinels("bcd") == ["b", "c", "d"]

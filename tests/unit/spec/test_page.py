@@ -24,6 +24,7 @@ TABLES = {
         "paths.": schema.PathsSection,
     },
     "hosts[]": {"": schema.HostSection},
+    "hosts from an inventory": {"": schema.InventorySection},
     "ssh": {"": schema.SshSection},
     "storage[]": {"": schema.StorageSection},
     "mounts[]": {"": schema.MountSection},

@@ -17,6 +17,7 @@ from shardwright.modes.cluster.platform_shards import fixed_members
 from shardwright.modes.cluster.preferred_primaries import choose_primaries
 from shardwright.modes.cluster.shard_members import choose_members
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.spec.model import ClusterSpec, Product
 
@@ -46,7 +47,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
     first, and all seats that are leaving.
 
     Args:
-        spec: the spec of the cluster. Its hosts are not used.
+        spec: the spec of the cluster. Its hosts do not decide the placement.
         seats: the available seats. If the platform has fixed their shards, these are kept.
 
     Raises:
@@ -73,7 +74,17 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
     product = Product.VALKEY if spec.engine.product is Product.BUNDLED else spec.engine.product
     placed = {seat for shard in shards for seat in shard.members}
     spares = tuple(seat for seat in seats if seat not in placed)
-    return Topology(spec.name, shards, live, settings, product.value, spec.engine.version, spec.spread.value, spares)
+    return Topology(
+        spec.name,
+        shards,
+        live,
+        settings,
+        product.value,
+        spec.engine.version,
+        spec.spread.value,
+        spares,
+        inventory_addresses=inventory_addresses(spec),
+    )
 
 
 def _settings(spec: ClusterSpec) -> tuple[Settings, Settings]:

@@ -46,6 +46,7 @@ class Topology:
             are drained, emptied and forgotten.
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
         left_out: seats whose configuration files this run does not write. They keep their settings.
+        inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
     """
 
     name: str
@@ -62,6 +63,7 @@ class Topology:
     spares: tuple[Seat, ...] = ()
     even_primaries: bool = False
     left_out: frozenset[Seat] = frozenset()
+    inventory_addresses: frozenset[tuple[str, int]] | None = None
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

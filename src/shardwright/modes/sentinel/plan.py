@@ -27,6 +27,7 @@ from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import rolling_restart
 from shardwright.modes.sentinel.state import State, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.settings.setting_hazards import setting_hazards
 from shardwright.modes.settings.setting_trials import setting_phases, setting_steps, untried_settings
 
@@ -44,6 +45,7 @@ def plan(topology: Topology, state: State) -> Plan:
         PlanError: ``sentinels-unsettled``, ``primary-renamed``, ``primary-foreign``, ``primary-unclear``,
             ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
     """
+    vanished = vanished_hazards(topology, state)
     refuse_silent(topology, state)
     if waiting := busy(state):
         hint = f"wait until it ends (TILT takes 30 s), and run again. If it persists: shardwright status {ENVIRONMENT}"
@@ -67,6 +69,7 @@ def plan(topology: Topology, state: State) -> Plan:
         *leaving,
     )
     hazards = (
+        *vanished,
         *discarded_writes(state, primary),
         *hazards,
         *setting_hazards(topology, state.staying, lambda _: topology.name),

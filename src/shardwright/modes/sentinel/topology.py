@@ -14,6 +14,7 @@ from shardwright.errors import Problem, SpecError
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Settings
+from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
 from shardwright.spec.model import ClusterSpec, Product
 
@@ -57,6 +58,8 @@ class Topology:
         spares: the servers of hosts that are leaving.
         left_out: servers whose files this run does not write. They keep their current settings.
         asked_primary: the server that the user wants as the primary after this run; None to keep the current one.
+        inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
+        marked_sentinels: whether the inventory says which hosts get a Sentinel.
     """
 
     name: str
@@ -71,6 +74,8 @@ class Topology:
     spares: tuple[Seat, ...] = ()
     left_out: frozenset[Seat] = frozenset()
     asked_primary: Seat | None = None
+    inventory_addresses: frozenset[tuple[str, int]] | None = None
+    marked_sentinels: bool = False
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """A copy of this topology for a run that writes no files on these hosts."""
@@ -107,12 +112,13 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         )
     given = {_ALIASES.get(name, name): value for name, value in spec.settings}
     product = Product.VALKEY if spec.engine.product is Product.BUNDLED else spec.engine.product
+    marked = {host.name for host in spec.hosts if host.sentinel and not host.leaving}
     return Topology(
         name=spec.name,
         primary_name=wanted.primary_name,
         nodes=tuple(seats),
         spares=leaving,
-        sentinels=tuple(beside(seat, SENTINEL) for seat in _apart(seats, wanted.count)),
+        sentinels=tuple(beside(seat, SENTINEL) for seat in _apart(seats, wanted.count, marked)),
         options=(
             ("quorum", str(wanted.quorum)),
             ("down-after-milliseconds", str(wanted.down_after * 1000)),
@@ -122,17 +128,22 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         settings=tuple(sorted({**OWN_DEFAULTS, **given, **persistence_settings(spec)}.items())),
         product=product.value,
         versions=spec.engine.version,
+        inventory_addresses=inventory_addresses(spec),
+        marked_sentinels=bool(marked),
     )
 
 
-def _apart(seats: Sequence[Seat], count: int) -> tuple[Seat, ...]:
+def _apart(seats: Sequence[Seat], count: int, marked: Collection[str]) -> tuple[Seat, ...]:
     """Choose `count` seats.
 
-    Each one goes to the zone, then rack, then host that has the fewest so far. Keeps their order.
+    Each `marked` host gets one first. Each further one goes to the zone, then rack, then host that has the fewest so
+    far. Keeps their order.
     """
     chosen: list[Seat] = []
     for _ in range(count):
         left = [seat for seat in seats if seat not in chosen]
+        waiting = {*marked} - {seat.host for seat in chosen}
+        left = [seat for seat in left if seat.host in waiting] or left
         chosen.append(min(left, key=lambda seat: _neighbours(seat, chosen)))
     return tuple(seat for seat in seats if seat in chosen)
 

@@ -12,6 +12,7 @@ from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.control.read_restart_needs import restart_needs
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
+from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.run_context import RunContext
@@ -29,7 +30,7 @@ def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context
         context: the ports and options of the run. If passwords are about to change, old and new ones are tried.
 
     Raises:
-        PlanError: ``hazard-not-allowed``.
+        PlanError: ``hazard-not-allowed``; ``host-vanished``, because that, too, must be known before any change.
     """
     transport, rotation = context.transport, context.rotation
     if rotation is not None and rotation.security.closed:
@@ -40,5 +41,5 @@ def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context
         state = read_state(with_defaults, transport)
     ports = context.tls.hazards(running) if context.tls is not None else ()
     serving = {seat: view for seat, view in state.views.items() if not is_restoring(view)}
-    hazards = (*ports, *setting_hazards(with_defaults, serving, state.data_of))
+    hazards = (*vanished_hazards(topology, state), *ports, *setting_hazards(with_defaults, serving, state.data_of))
     require_consent(Plan((), hazards, ""), context.allowed)

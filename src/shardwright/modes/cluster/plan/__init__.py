@@ -45,6 +45,7 @@ from shardwright.modes.cluster.plan.reshard import reshard_phase, wait_for_agree
 from shardwright.modes.cluster.plan.rolling_restart import restart_idle_phase, rolling_restart
 from shardwright.modes.cluster.plan.settings import settings_phases
 from shardwright.modes.cluster.plan.slot_owners import Assignment, assign
+from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
@@ -62,19 +63,20 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
         ObservationError: a node of the topology gave no view (``nodes-silent``).
         PlanError: no safe plan exists. The code says why, the message names the nodes, and the hint says what to do.
     """
+    vanished = tuple(hazard for hazard in vanished_hazards(topology, state) if hazard.code != "loses-shard")
     rivals = rivals_phase(state)
     refuse_unsafe_state(topology, replace(state, disputes=()) if rivals else state)
     print_of = fingerprint(topology, state)
     if rivals:
-        return Plan((rivals,), (), print_of)
+        return Plan((rivals,), vanished, print_of)
     giving_up, lost, remaining = give_up_lost_shards_phase(state)
     resets, hazards = reset_phase(topology, remaining)
     if resets is not None:
         later = plan(topology, after_resets(state, [step.node for step in resets.steps]))
-        return Plan((resets, *later.phases), (*hazards, *later.hazards), print_of)
+        return Plan((resets, *later.phases), tuple(dict.fromkeys((*vanished, *hazards, *later.hazards))), print_of)
     state = remaining
     phases, hazards = _phases(topology, state)
-    made = Plan(tuple(p for p in (giving_up, *phases) if p is not None), (*lost, *hazards), print_of)
+    made = Plan(tuple(p for p in (giving_up, *phases) if p is not None), (*vanished, *lost, *hazards), print_of)
     refuse_failing_disks(topology, state, made)
     refuse_replicas_without_keys(state, made)
     return made

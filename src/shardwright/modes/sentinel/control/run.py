@@ -27,6 +27,7 @@ from shardwright.modes.sentinel.plan import plan, refuse_other_names, refuse_sil
 from shardwright.modes.sentinel.prices import price
 from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
 from shardwright.modes.settings.restart_needs import outdated_findings
 from shardwright.modes.settings.setting_hazards import setting_hazards
@@ -75,6 +76,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     logins = sentinel_passwords.forecast(topology, context)
     context = logins.context
     state = observe(topology, context.transport)
+    vanished_hazards(topology, state)  # says more than the silence of a host that took the place of a vanished one
     refuse_silent(topology, state)
     facts = basis(topology, state)
     if context.supervisor is None:
@@ -95,15 +97,16 @@ def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
 
     Raises:
         ObservationError: ``password-refused``.
-        PlanError: ``hazard-not-allowed``, ``primary-renamed``.
+        PlanError: ``hazard-not-allowed``, ``primary-renamed``, ``host-vanished``, ``sentinel-moves``.
     """
     logins = sentinel_passwords.forecast(topology, context)
     context = logins.context
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
     refuse_other_names(topology, state)
+    vanished = vanished_hazards(topology, state)
     state = with_clients(topology, state, context.transport)
     hazards = setting_hazards(topology, state.staying, lambda _: topology.name)
-    require_consent(Plan((), (*logins.hazards, *hazards), ""), context.allowed)
+    require_consent(Plan((), (*vanished, *logins.hazards, *hazards), ""), context.allowed)
 
 
 def deploy(

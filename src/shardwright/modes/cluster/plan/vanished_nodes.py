@@ -1,0 +1,38 @@
+"""Finds the nodes of a cluster that its inventory no longer has. See `modes.replication.vanished_hosts`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from shardwright.model.plan import Hazard
+from shardwright.modes.cluster.observation import Role
+from shardwright.modes.cluster.plan.refusals import lost_owners
+from shardwright.modes.cluster.state import ClusterState, StrangerState
+from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.vanished_hosts import Vanished, hazard_of, refuse_running
+
+
+def vanished_hazards(topology: Topology, state: ClusterState) -> tuple[Hazard, ...]:
+    """A hazard for each vanished node that is down; ``loses-shard`` if its slots have no other copy.
+
+    A node at a declared address has not vanished, nor has one without an address: a new server took its place.
+
+    Raises:
+        PlanError: ``host-vanished``: such a node runs.
+    """
+    declared = topology.inventory_addresses
+    if declared is None:
+        return ()
+    strangers = [s for s in state.strangers if s.address and (s.address, s.port) not in declared]
+    nodes = {s.id: Vanished((s.address, s.port), _role(s, state), s.dead) for s in strangers}
+    refuse_running([*nodes.values()])
+    lost = {owner.id for owner in lost_owners(state)}
+    hazards = {node_id: hazard_of(node) for node_id, node in nodes.items()}
+    return tuple(replace(one, code="loses-shard") if node_id in lost else one for node_id, one in hazards.items())
+
+
+def _role(stranger: StrangerState, state: ClusterState) -> str:
+    if stranger.slots:
+        return f"primary of {len(stranger.slots):,} slots"
+    peers = (peer for seat in stranger.known_by for peer in state.nodes[seat].view.peers if peer.id == stranger.id)
+    return "replica" if any(peer.role is Role.REPLICA for peer in peers) else "primary without slots"
