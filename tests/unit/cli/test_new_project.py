@@ -1,8 +1,12 @@
-"""`init` in a directory that holds the virtual environment with shardwright itself."""
+"""`init` in a directory that is not empty."""
 
 from __future__ import annotations
 
+import re
 import shutil
+import subprocess
+import sys
+import textwrap
 from pathlib import Path
 
 import pytest
@@ -20,3 +24,51 @@ def test_a_venv_inside_the_directory_is_not_taken_for_the_project(
     monkeypatch.setattr(new_project, "source_directory", lambda: installed)
     assert tmp_path / "deploy" / "cluster.py" in new_project.write_project(tmp_path, "staging")
     assert new_project.write_project(tmp_path, "staging") == ()
+
+
+THEIRS = {
+    "config.py": "# refuse_others()\nSUDO = False\n",
+    ".gitignore": ".venv\n*.swp\n",
+    "deploy/backup.py": "from pyinfra.operations import server\n",
+    "requirements/run.txt": "flask\n",
+    "ci": "#!/bin/sh\n",
+}
+
+
+def run(root: Path, program: str, *words: str) -> subprocess.CompletedProcess[str]:
+    line = [shutil.which(program, path=f"{Path(sys.executable).parent}:/usr/bin"), *words]
+    return subprocess.run(line, cwd=root, capture_output=True, text=True, timeout=120, check=False)
+
+
+def kept_by_init(root: Path, name: str) -> dict[str, str]:
+    """The files that `init` says it kept, each with the lines that it shows."""
+    done = run(root, "shardwright", "init", name)
+    assert done.returncode == 0, done.stderr
+    found = re.findall(r"^kept ([^:\n]+).*\n((?:    .*\n)*)", done.stdout, re.MULTILINE)
+    return {path: textwrap.dedent(lines) for path, lines in found}
+
+
+def test_files_of_the_user_are_kept_and_the_printed_lines_complete_them(tmp_path: Path) -> None:
+    for name, text in THEIRS.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    kept = kept_by_init(tmp_path, "cache")
+    assert {name: (tmp_path / name).read_text() for name in kept} == THEIRS
+    assert "backup()" in kept["deploy/backup.py"]
+    assert ".venv" not in kept[".gitignore"]
+
+    for name in ("config.py", ".gitignore"):
+        (tmp_path / name).write_text(THEIRS[name] + kept[name])
+    mistyped = run(tmp_path, "pyinfra", "-y", "inventories/cahce/inventory.py", "deploy/cluster.py")
+    assert (mistyped.returncode, "inventory-not-ours" in mistyped.stderr) == (2, True), mistyped.stderr
+    run(tmp_path, "git", "init")
+    ignored = ["reports/latest.json", ".shardwright/cache/data"]
+    assert run(tmp_path, "git", "check-ignore", *ignored).stdout.split() == ignored
+    assert not {"config.py", ".gitignore"} & kept_by_init(tmp_path, "second").keys()
+
+
+def test_an_unrelated_cluster_script_is_not_taken_for_a_finished_project(tmp_path: Path) -> None:
+    (tmp_path / "deploy").mkdir()
+    (tmp_path / "deploy/cluster.py").write_text("print('our Kafka cluster')\n")
+    assert "cluster()" in kept_by_init(tmp_path, "cache")["deploy/cluster.py"]
+    assert (tmp_path / "config.py").is_file()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
 from shardwright.app.project.ansible_files import playbook_commands, write_inventory
-from shardwright.app.project.files import write_project
+from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
 from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
 from shardwright.spec.security import ask_for
@@ -42,10 +42,11 @@ class NewEnvironment:
 
 @dataclass(frozen=True, slots=True)
 class InitResult:
-    """The files that were written, and the commands to type next."""
+    """The files that were written, the commands to type next, and the user's files that were left as they are."""
 
     files: tuple[Path, ...]
     commands: tuple[str, ...]
+    kept: tuple[KeptFile, ...] = ()
 
 
 def init(
@@ -79,12 +80,13 @@ def init(
         memory=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
         force=force,
     )
+    kept = kept_files(Path.cwd(), wanted.name) if directory is None else ()
     around = write_project(Path.cwd(), wanted.name) if directory is None else ()
     place = str(written[0].parent) if directory is not None else wanted.name
     password = (ask_for(VARIABLE),) if hosts and VARIABLE not in env else ()
     inventory = write_inventory(home)
     commands = (*password, f"shardwright plan {place}", f"shardwright deploy {place}", *playbook_commands(inventory))
-    return InitResult((*written, inventory, *around), commands)
+    return InitResult((*written, inventory, *around), commands, kept)
 
 
 def _with_key_from(home: Path, host: FoundHost) -> FoundHost:

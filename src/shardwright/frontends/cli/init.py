@@ -51,6 +51,11 @@ def init(directory: Path | None, force: bool, **given: Any) -> None:
     started = begin(wanted, directory, force=force)
     for path in started.files:
         click.echo(f"wrote {os.path.relpath(path)}")
+    for kept in started.kept:
+        advice = f": {kept.advice}" if kept.advice else ""
+        click.echo(f"kept {os.path.relpath(kept.path)}{advice}")
+        for line in kept.lines:
+            click.echo(f"    {line}")
     click.echo("next:")
     for command in started.commands:
         click.echo(f"  {command}")
