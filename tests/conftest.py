@@ -24,6 +24,14 @@ SAME_NAME = {
 }
 
 
+@pytest.fixture(scope="session", autouse=True)
+def outside_ci():
+    """shardwright behaves differently where ``CI`` is set. Tests of that set it themselves."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("CI", raising=False)
+        yield
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Lets a run have the tests that take too long for every run."""
     parser.addoption("--long", action="store_true", help="also run the tests marked `long`")

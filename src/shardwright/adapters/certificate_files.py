@@ -3,28 +3,38 @@
 If the spec names no CA, shardwright makes a CA for the cluster and certificates for its hosts. They are in a directory
 beside cluster.yml, which git ignores. A new certificate is made if there is none, or if the old one expires soon or has
 the wrong address. A lock protects the directory, because front ends may do this from several processes at once.
+
+A CI runner may lose the directory after each job. So there, a new CA needs a consent, and certificates are derived from
+the CA's key: each job gets the same ones.
 """
 
 from __future__ import annotations
 
+import atexit
 import fcntl
 import os
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass
+import shutil
+import tempfile
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
+from shardwright.adapters.run_metadata import in_ci
 from shardwright.adapters.tls_stream import handshake_fault
 from shardwright.engines import Role
 from shardwright.errors import Problem, SpecError
 from shardwright.model.certificates import PODS, Certificates, Leaf
+from shardwright.model.consent import missing_consent
+from shardwright.model.plan import Hazard
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import (
     RENEW_DAYS,
     Fault,
     current_time,
     days_left,
+    derived_leaf,
     encrypt_key,
     faults,
     is_encrypted,
@@ -44,15 +54,63 @@ SECRET_FIELDS = ("tls.crt", "tls.key", "ca.crt")
 """The fields of a Secret with a certificate, as cert-manager writes them."""
 
 
-def certificates_of(spec: ClusterSpec) -> Certificates | None:
+def certificates_of(spec: ClusterSpec, allowed: Collection[str] = (), *, makes_ca: bool = True) -> Certificates | None:
     """Return what the cluster needs for TLS; None if it does not use TLS.
 
+    Args:
+        spec: the cluster.
+        allowed: names of allowed hazards.
+        makes_ca: whether a missing CA is made. If not, one that ends with this process stands in for it. A run that
+            gives certificates to servers must never get that one.
+
     Raises:
+        PlanError: see `require_ca_consent`.
         SpecError: certificates can't be read, can't be written here, or would not work. Lists every problem.
     """
     if spec.tls is None:
         return None
-    return _given(spec, spec.tls) if spec.tls.ca else _made(spec, spec.tls)
+    if spec.tls.ca:
+        return _given(spec, spec.tls)
+    if makes_ca:
+        require_ca_consent(spec, allowed)
+    elif _lacks_ca(spec.tls):
+        return _stand_in(spec, spec.tls)
+    return _made(spec, spec.tls)
+
+
+def require_ca_consent(spec: ClusterSpec, allowed: Collection[str]) -> None:
+    """Refuse a deploy that would make a CA in CI, where its key is usually lost after the job. Writes nothing.
+
+    Raises:
+        PlanError: ``hazard-not-allowed``, unless `allowed` has ``makes-ca-in-ci``.
+    """
+    if spec.tls is None or not _lacks_ca(spec.tls) or not in_ci():
+        return
+    text = (
+        f"CI is set, and {os.path.relpath(spec.tls.own)} has no CA. If the job's files are deleted, so is the key of a "
+        "new CA, and no later deploy can reach the servers. To give the job a CA instead:  shardwright explain ci"
+    )
+    if refusal := missing_consent((Hazard("makes-ca-in-ci", spec.name, text),), allowed, "making a CA"):
+        raise refusal
+
+
+def _lacks_ca(tls: Tls) -> bool:
+    """Whether the cluster needs a CA of its own, and no part of one is there."""
+    if tls.ca or tls.secret:
+        return False
+    parts = (Path(tls.own, "ca.crt"), Path(tls.own, "ca.key"), tls.ca_key)
+    return not any(os.path.exists(part) for part in parts)
+
+
+def _stand_in(spec: ClusterSpec, tls: Tls) -> Certificates:
+    """Return certificates like those that a deploy would make, from a temporary directory."""
+    directory = tempfile.mkdtemp(prefix="shardwright-tls-")
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    for path in (*Path(tls.own).glob("*.pem"), *Path(tls.own).glob("previous.crt")):  # during a change of the CA
+        with suppress(OSError):
+            shutil.copy(path, directory)
+    certificates = _made(spec, replace(tls, own=directory, ca_key="", ca_password=None))
+    return replace(certificates, ca_file=str(Path(tls.own, Path(certificates.ca_file).name)), ca_key="")
 
 
 def _given(spec: ClusterSpec, tls: Tls) -> Certificates:
@@ -264,7 +322,8 @@ def _leaf(directory: Path, ca: _OwnCa, trusted: str, name: str, names: tuple[str
         kept = None
     if kept is not None and (days_left(kept.certificate, now) > RENEW_DAYS or not ca.at_hand):
         return kept
-    made = new_leaf(ca.issuer, names, now)
+    issue = derived_leaf if in_ci() else new_leaf
+    made = issue(ca.issuer, names, now)
     _write(path, made.pem, 0o600)
     return made
 

@@ -44,6 +44,11 @@ def actor(environment: Mapping[str, str] = os.environ) -> str:
     return f"{who}, {job}" if job else who
 
 
+def in_ci(environment: Mapping[str, str] = os.environ) -> bool:
+    """Return whether the variable ``CI`` is set, as CI systems do."""
+    return environment.get("CI", "").strip().lower() not in ("", "0", "false", "no", "off")
+
+
 def job_url(environment: Mapping[str, str]) -> str:
     """Return the URL of the CI job, without credentials; empty outside CI.
 

@@ -73,7 +73,8 @@ class Environment:
     declares. `in_secret` has the certificates of the Secret that `tls.secret` names.
 
     A spec that was given as a mapping has its `text`, and a `path` in the working directory where no file is. `origin`
-    is the inventory that gave the hosts; None if the spec lists them.
+    is the inventory that gave the hosts; None if the spec lists them. For `allowed` and `makes_ca`, see
+    `certificate_files.certificates_of`.
     """
 
     path: Path
@@ -84,6 +85,8 @@ class Environment:
     in_secret: Certificates | None = None
     text: str | None = field(default=None, repr=False)
     origin: Origin | None = None
+    allowed: tuple[str, ...] = ()
+    makes_ca: bool = True
 
     @cached_property
     def mode(self) -> Mode:
@@ -165,7 +168,7 @@ class Environment:
             return self.in_secret
         from shardwright.adapters.certificate_files import certificates_of  # slow to import, and rarely needed
 
-        return certificates_of(self.spec)
+        return certificates_of(self.spec, self.allowed, makes_ca=self.makes_ca)
 
 
 def topology_of(spec: ClusterSpec) -> Topology:

@@ -28,6 +28,7 @@ CONSENTS = frozenset(
         "kills-primary",
         "leaves-other-cluster",
         "loses-shard",
+        "makes-ca-in-ci",
         "moves-most-slots",
         "opens-foreign-data",
         "overwrites-keys",

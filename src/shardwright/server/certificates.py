@@ -16,6 +16,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from shardwright.model.certificates import Leaf
@@ -25,6 +26,8 @@ CA_DAYS = 3650
 LEAF_DAYS = 365
 RENEW_DAYS = 60
 """If a certificate made by shardwright has fewer days left, the next deploy replaces it."""
+PERIOD = timedelta(days=180)
+"""For how long `derived_leaf` returns the same certificate."""
 SKEW = timedelta(hours=1)
 """How far the clock of a host may be behind the clock of the machine that makes certificates."""
 BOTH = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
@@ -49,6 +52,7 @@ def new_ca(cluster: str, now: datetime) -> Leaf:
     usage = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
     made = (
         _begun(name, name, key.public_key(), now, CA_DAYS)
+        .serial_number(x509.random_serial_number())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(usage, critical=True)
         .sign(key, hashes.SHA256())
@@ -59,20 +63,50 @@ def new_ca(cluster: str, now: datetime) -> Leaf:
 def new_leaf(ca: Leaf, names: Sequence[str], now: datetime) -> Leaf:
     """Make a certificate for a server and client. `names` are its addresses and host names, the common name first."""
     key = ec.generate_private_key(ec.SECP256R1())
-    issuer = x509.load_pem_x509_certificate(ca.certificate.encode())
+    return _issue(ca, names, now, key, x509.random_serial_number(), repeatable=False)
+
+
+def derived_leaf(ca: Leaf, names: Sequence[str], now: datetime) -> Leaf:
+    """Like `new_leaf`, but every machine with the CA's key gets the same certificate and key, for one `PERIOD`.
+
+    A CI runner keeps no files. With random keys, each of its deploys would replace the certificates of all servers.
+    The key and the serial number come from the CA's key by HKDF, and the signature follows RFC 6979.
+    """
+    created = x509.load_pem_x509_certificate(ca.certificate.encode()).not_valid_before_utc + SKEW
+    start = created + max(0, (now - created) // PERIOD) * PERIOD
+    purpose = "\n".join(("shardwright leaf", fingerprint(ca.certificate), start.isoformat(), *names))
+    secret = _signer(ca).private_numbers().private_value.to_bytes(66)
+    material = HKDF(hashes.SHA256(), 40 + 19, salt=None, info=purpose.encode()).derive(secret)
+    curve = ec.SECP256R1()
+    key = ec.derive_private_key(int.from_bytes(material[:40]) % (curve.group_order - 1) + 1, curve)
+    try:
+        return _issue(ca, names, start, key, int.from_bytes(material[40:]) + 1, repeatable=True)
+    except UnsupportedAlgorithm:  # cryptography was built with an OpenSSL before 3.2; its wheels are not
+        return new_leaf(ca, names, now)
+
+
+def _signer(ca: Leaf) -> ec.EllipticCurvePrivateKey:
     signer = serialization.load_pem_private_key(ca.key.reveal().encode(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
+    return signer
+
+
+def _issue(
+    ca: Leaf, names: Sequence[str], now: datetime, key: ec.EllipticCurvePrivateKey, serial: int, *, repeatable: bool
+) -> Leaf:
+    issuer, signer = x509.load_pem_x509_certificate(ca.certificate.encode()), _signer(ca)
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, names[0][:64])])
     usage = x509.KeyUsage(True, False, False, False, False, False, False, False, False)
     identifier = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     made = (
         _begun(name, issuer.subject, key.public_key(), now, LEAF_DAYS)
+        .serial_number(serial)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(usage, critical=True)
         .add_extension(x509.ExtendedKeyUsage(BOTH), critical=False)
         .add_extension(x509.SubjectAlternativeName([_general(n) for n in dict.fromkeys(names)]), critical=False)
         .add_extension(identifier, critical=False)
-        .sign(signer, hashes.SHA256())
+        .sign(signer, hashes.SHA256(), ecdsa_deterministic=repeatable)
     )
     return _leaf(made, key)
 
@@ -159,7 +193,6 @@ def _begun(
         .subject_name(subject)
         .issuer_name(issuer)
         .public_key(key)
-        .serial_number(x509.random_serial_number())
         .not_valid_before(now - SKEW)
         .not_valid_after(now + timedelta(days=days))
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)

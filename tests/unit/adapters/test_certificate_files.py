@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import stat
 from dataclasses import replace
 from datetime import timedelta
@@ -13,7 +14,7 @@ from tests.kit.specs import lab
 
 from shardwright.adapters import certificate_files
 from shardwright.adapters.certificate_files import certificates_in_secret, certificates_of
-from shardwright.errors import SpecError
+from shardwright.errors import PlanError, SpecError
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import current_time
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
@@ -170,3 +171,48 @@ def found_in(spec: ClusterSpec, secret: dict[str, str]) -> set[str]:
         return {problem.code for problem in error.problems}
     assert Path(made.ca_file).read_text() == secret["ca.crt"]
     return set()
+
+
+def test_in_ci_a_ca_is_made_only_with_its_consent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CI", "true")
+    spec = made_in(tmp_path)
+    with pytest.raises(PlanError, match="makes-ca-in-ci"):
+        certificates_of(spec, ["stops-servers"])
+    assert list(tmp_path.iterdir()) == []
+    assert certificates_of(spec, ["makes-ca-in-ci"]) == certificates_of(spec)
+
+    monkeypatch.setenv("CI", "false")
+    certificates_of(made_in(tmp_path / "laptop"))
+    assert (tmp_path / "laptop/tls/ca.key").exists()
+
+
+def test_a_run_that_only_reads_leaves_no_ca(tmp_path: Path) -> None:
+    spec = made_in(tmp_path)
+    stand_in = certificates_of(spec, makes_ca=False)
+    assert list(tmp_path.iterdir()) == []
+    real = certificates_of(spec)
+    assert (stand_in.ca_file, stand_in.hosts.keys()) == (real.ca_file, real.hosts.keys())
+    assert certificates_of(spec, makes_ca=False) == real
+
+
+def test_jobs_that_have_only_the_ca_get_the_same_certificates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    certificates_of(made_in(tmp_path))
+    monkeypatch.setenv("CI", "true")
+
+    def job(name: str, day: int) -> dict[str, str]:
+        directory, now = tmp_path / name / "tls", current_time() + timedelta(days=day)
+        directory.mkdir(parents=True)
+        for file in ("ca.crt", "ca.key"):
+            shutil.copy(tmp_path / "tls" / file, directory)
+        monkeypatch.setattr(certificate_files, "current_time", lambda: now)
+        certificates_of(made_in(directory.parent))
+        for moment in (now, now + timedelta(days=180)):
+            words = ["-attime", str(int(moment.timestamp())), "-CAfile", directory / "ca.crt", directory / "h1.pem"]
+            assert openssl("verify", "-x509_strict", *words).endswith(": OK\n")
+        return {path.name: path.read_text() for path in directory.glob("*.pem")}
+
+    first, later = job("first", 0), job("later", 181)
+    assert job("second", 179) == first
+    leaves = [*first.values(), *later.values()]
+    for field in ("-pubkey", "-serial"):
+        assert len({openssl("x509", "-noout", field, text=leaf) for leaf in leaves}) == len(leaves) > 4

@@ -66,7 +66,7 @@ def findings(wanted: Certificates, served: Served, addresses: Mapping[Seat, str]
         yield from found
     if wanted.ca_key and age_days(wanted.ca, now) < 1:
         text = f"a new CA was made for this cluster; its key is only in {wanted.ca_key}"
-        hint = "keep a copy of that directory: without it, nobody can deploy to the cluster from another machine"
+        hint = "keep a copy of that directory: without it, nobody can deploy to the cluster from another machine or from CI"
         yield Finding("tls-new-ca", Severity.INFO, "tls", text, hint)
     if served and not bad:
         left = min(days_left(pem, now) for pem in served.values())
