@@ -1,70 +1,82 @@
-# Staging from GitHub Actions. Copy to .github/workflows/staging.yml.
+# Deploys staging from GitHub Actions. Copy to .github/workflows/staging.yml. More: shardwright explain ci
 #
-# Secrets of the environment "staging", which must admit the branches of pull requests as well as main:
+# First build the wheel of shardwright, and commit it:  pip wheel --no-deps --wheel-dir wheels PATH_OF_ITS_CHECKOUT
+#
+# Secrets of the environment "staging", which must admit pull requests as well as main:
 #   SHARDWRIGHT_PASSWORD   the servers' password
 #   STAGING_SSH_KEY        private key of the deploying user
-#   STAGING_KNOWN_HOSTS    the hosts' ssh keys, one a line, compared beforehand
-# A pull request from a fork gets no secrets and ends with password-env-missing (exit code 2). Where forks can open pull
-# requests, take pull_request out: their code would run on your own runner.
-# The runner must reach the hosts by ssh, and their client ports unless cluster.yml says transport: ssh.
+#   STAGING_KNOWN_HOSTS    the hosts' ssh keys, one a line
+#   STAGING_CA_KEY         with tls: true, the text of inventories/staging/tls/ca.key; commit ca.crt with git add -f
+# If forks can open pull requests, remove pull_request: their code would run on your runner.
+# The runner needs Python 3.11 or newer with venv. It must reach the hosts by ssh, and their client ports unless
+# cluster.yml says transport: ssh.
 name: staging
 
 on:
   pull_request:
-    paths: ["inventories/staging/**"]
+    paths: ["inventories/staging/**", "deploy/**", "config.py", "requirements/**", "wheels/**"]
   push:
     branches: [main]
-    paths: ["inventories/staging/**"]
+    paths: ["inventories/staging/**", "deploy/**", "config.py", "requirements/**", "wheels/**"]
+  workflow_dispatch:
+    inputs:
+      allow:
+        description: Hazards to allow in this run, separated by commas
+        required: false
 
 permissions:
   contents: read
 
-concurrency: # one run at a time; a run is never cancelled half-way
-  group: staging
+concurrency:
+  group: staging-${{ github.ref }} # a pull request has its own group, so it never cancels a deploy that waits
   cancel-in-progress: false
 
 jobs:
   deploy:
-    runs-on: [self-hosted, staging] # inside the network of the hosts
+    runs-on: self-hosted # inside the network of the hosts
     environment: staging
     timeout-minutes: 30
     env:
-      SHARDWRIGHT_PASSWORD: ${{ secrets.SHARDWRIGHT_PASSWORD }}
+      ALLOW: ${{ inputs.allow }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
-      - uses: actions/setup-python@a26af69be951a213d495a4c3e4e4022e16d87065 # v5.6.0
-        with:
-          python-version: "3.11"
 
       - name: Install
         run: |
-          python -m venv .venv
+          python3 -m venv .venv
           .venv/bin/pip install --require-hashes --no-deps -r requirements/run.txt
-          .venv/bin/pip install --no-deps --no-build-isolation -e .
+          .venv/bin/pip install --no-index --no-deps wheels/shardwright-*.whl
 
-      - name: Keys
+      - name: Write the keys
         env:
+          HOME: ${{ runner.temp }}/job-home # the job's own: the runner's ~/.ssh is not touched
           STAGING_SSH_KEY: ${{ secrets.STAGING_SSH_KEY }}
           STAGING_KNOWN_HOSTS: ${{ secrets.STAGING_KNOWN_HOSTS }}
+          STAGING_CA_KEY: ${{ secrets.STAGING_CA_KEY }}
         run: |
-          install -d -m 700 ~/.ssh
-          (umask 077 && printf '%s\n' "$STAGING_SSH_KEY" > ~/.ssh/id_ed25519)
-          printf '%s\n' "$STAGING_KNOWN_HOSTS" > ~/.ssh/known_hosts
+          umask 077
+          mkdir -p "$HOME/.ssh"
+          printf '%s\n' "$STAGING_SSH_KEY" > "$HOME/.ssh/id_ed25519"
+          printf '%s\n' "$STAGING_KNOWN_HOSTS" > "$HOME/.ssh/known_hosts"
+          if [ -n "$STAGING_CA_KEY" ]; then
+            mkdir -p inventories/staging/tls
+            printf '%s\n' "$STAGING_CA_KEY" > inventories/staging/tls/ca.key
+          fi
 
-      - name: Show what would be done
-        run: .venv/bin/pyinfra --dry inventories/staging/inventory.py deploy/cluster.py
+      - name: Show what would change
+        env:
+          HOME: ${{ runner.temp }}/job-home
+          SHARDWRIGHT_PASSWORD: ${{ secrets.SHARDWRIGHT_PASSWORD }}
+        run: .venv/bin/shardwright deploy staging --dry ${ALLOW:+--allow "$ALLOW"}
 
-      # The plan with its price, for the artefact. Exit code 3: the servers are not there yet.
-      - name: Write the plan down
-        run: .venv/bin/shardwright plan staging --out reports/plan.json || [ $? -eq 3 ]
-
-      # To carry out just the plan that somebody has read, add --data plan=FILE with the plan.json of that run's artefact:
-      # whatever has changed since then is refused (stale-plan) before any host is changed.
       - name: Deploy and prove
-        if: github.event_name == 'push'
-        run: .venv/bin/pyinfra -y inventories/staging/inventory.py deploy/cluster.py
+        if: github.ref == 'refs/heads/main'
+        env:
+          HOME: ${{ runner.temp }}/job-home
+          SHARDWRIGHT_PASSWORD: ${{ secrets.SHARDWRIGHT_PASSWORD }}
+        run: .venv/bin/shardwright deploy staging ${ALLOW:+--allow "$ALLOW"}
 
       - name: Keep the report
         if: ${{ !cancelled() }}
@@ -74,6 +86,6 @@ jobs:
           path: reports/
           if-no-files-found: ignore
 
-      - name: Remove the key
+      - name: Remove the keys
         if: always()
-        run: rm -f ~/.ssh/id_ed25519
+        run: rm -rf "${RUNNER_TEMP:?}/job-home" inventories/staging/tls

@@ -1,27 +1,37 @@
-# Staging from GitLab CI. Copy to .gitlab-ci.yml.
+# Deploys staging from GitLab CI. Copy to .gitlab-ci.yml. More: shardwright explain ci
+#
+# First build the wheel of shardwright, and commit it:  pip wheel --no-deps --wheel-dir wheels PATH_OF_ITS_CHECKOUT
 #
 # Variables with the scope "staging":
 #   SHARDWRIGHT_PASSWORD   masked: the servers' password
 #   STAGING_SSH_KEY        of type File: private key of the deploying user
-#   STAGING_KNOWN_HOSTS    of type File: the hosts' ssh keys, one a line, compared beforehand
-# Protected, they don't reach merge requests of branches that are not, and `plan` ends with exit code 2 there: leave them
-# unprotected and let only people you trust push, or take the rule for merge requests out.
+#   STAGING_KNOWN_HOSTS    of type File: the hosts' ssh keys, one a line
+#   STAGING_CA_KEY         of type File: with tls: true, inventories/staging/tls/ca.key; commit ca.crt with git add -f
+# Protected variables don't reach the merge requests of other branches. Leave them unprotected and let only people you
+# trust push, or remove the rule for merge requests.
 # The runner must reach the hosts by ssh, and their client ports unless cluster.yml says transport: ssh.
 stages: [plan, deploy]
 
+variables:
+  ALLOW:
+    value: ""
+    description: Hazards to allow in this run, separated by commas
+
 .staging:
-  image: python:3.11-slim-bookworm
+  image: python:3.11-bookworm
   environment: {name: staging}
-  resource_group: staging # one run at a time
-  interruptible: false
   timeout: 30 minutes
   before_script:
-    - python -m venv .venv
+    - python3 -m venv .venv
     - .venv/bin/pip install --require-hashes --no-deps -r requirements/run.txt
-    - .venv/bin/pip install --no-deps --no-build-isolation -e .
-    - install -d -m 700 ~/.ssh
-    - install -m 600 "$STAGING_SSH_KEY" ~/.ssh/id_ed25519
-    - install -m 644 "$STAGING_KNOWN_HOSTS" ~/.ssh/known_hosts
+    - .venv/bin/pip install --no-index --no-deps wheels/shardwright-*.whl
+    - export HOME="$CI_PROJECT_DIR/.job-home" # the job's own: the runner's ~/.ssh is not touched
+    - install -d -m 700 "$HOME/.ssh"
+    - install -m 600 "$STAGING_SSH_KEY" "$HOME/.ssh/id_ed25519"
+    - install -m 600 "$STAGING_KNOWN_HOSTS" "$HOME/.ssh/known_hosts"
+    - if [ -n "$STAGING_CA_KEY" ]; then install -D -m 600 "$STAGING_CA_KEY" inventories/staging/tls/ca.key; fi
+  after_script:
+    - rm -rf .job-home inventories/staging/tls
   artifacts:
     when: always
     paths: [reports/]
@@ -33,22 +43,18 @@ plan:
   stage: plan
   environment: {action: prepare} # it has the variables, and counts as no deployment
   rules:
-    - if: $CI_PIPELINE_SOURCE == "merge_request_event"
-      changes: [inventories/staging/**/*]
-    - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: [inventories/staging/**/*]
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event" || $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+      changes: [inventories/staging/**/*, deploy/**/*, config.py, requirements/*, wheels/*]
   script:
-    - .venv/bin/pyinfra --dry inventories/staging/inventory.py deploy/cluster.py
-    # The plan with its price, as an artefact. Exit code 3: the servers are not there yet.
-    - .venv/bin/shardwright plan staging --out reports/plan.json || [ $? -eq 3 ]
+    - .venv/bin/shardwright deploy staging --dry ${ALLOW:+--allow "$ALLOW"}
 
-# To let somebody read the plan first: add `when: manual` here, and --data plan=reports/plan.json to the command. The file
-# comes from the job before; whatever has changed meanwhile is refused (stale-plan) before any host is changed.
 deploy:
   extends: .staging
   stage: deploy
+  resource_group: staging # one deploy at a time; merge requests don't wait for it
+  interruptible: false
   rules:
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: [inventories/staging/**/*]
+      changes: [inventories/staging/**/*, deploy/**/*, config.py, requirements/*, wheels/*]
   script:
-    - .venv/bin/pyinfra -y inventories/staging/inventory.py deploy/cluster.py
+    - .venv/bin/shardwright deploy staging ${ALLOW:+--allow "$ALLOW"}

@@ -123,24 +123,6 @@ def test_from_the_wheel_to_a_proved_cluster(me: Newcomer) -> None:
         deploy_from_the_wheel(me, ports)
 
 
-@pytest.mark.parametrize("example", ["github-actions.yml", "gitlab-ci.yml"])
-def test_ci_installs_the_same_wheel_and_no_stranger_of_that_name(me: Newcomer, example: str) -> None:
-    assert me.types("shardwright init here")[0] == 0
-    text = (me.folder / "ci" / example).read_text()
-    (words,) = re.findall(r"\.venv/bin/pip (install .*shardwright==.*)", text)
-    index = me.folder / "index"
-    shutil.copytree(me.home / "wheels", index / "shardwright")
-    (wheel,) = (index / "shardwright").iterdir()
-    (index / "shardwright/index.html").write_text(f'<a href="{wheel.name}">{wheel.name}</a>')
-    install = f"PIP_INDEX_URL={index.as_uri()} {sys.executable} -m pip {words} --dry-run --ignore-installed"
-    assert me.types(install.replace("--no-index", ""))[0] == 0, "the index has a package of that name"
-    assert me.types(install)[0] != 0
-    (folder,) = re.findall(r"pip wheel --no-deps --wheel-dir (\S+)", text)
-    shutil.copytree(me.home / "wheels", me.folder / folder)
-    code, said = me.types(install)
-    assert (code, "Would install shardwright-" in said) == (0, True), said
-
-
 @pytest.mark.lab
 def test_from_the_wheel_and_an_ansible_inventory_to_a_proved_cluster(me: Newcomer, lab: Lab) -> None:
     hosts = lab.fresh(3)

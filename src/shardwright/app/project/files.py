@@ -11,14 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.adapters.run_metadata import tool_version
-
 IGNORED = "__pycache__/\n.venv/\n/reports/\n/.shardwright/\npyinfra-debug.log\n"
-_FROM_CHECKOUT = "--no-deps --no-build-isolation -e ."
-_BUILD_WHEEL = """\
-# First build the wheel of shardwright, and commit it:  pip wheel --no-deps --wheel-dir wheels PATH_OF_ITS_CHECKOUT
-#
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,14 +126,9 @@ def _files(environment: str) -> Iterator[tuple[str, str]]:
 
 
 def _for(environment: str, example: str) -> str:
-    """Change a CI example: deploy `environment` instead of staging, and install a release instead of a checkout.
-
-    It asks no package index. We have not published the package, so the name there could be a stranger's.
-    """
-    own_wheel = f"--no-deps --no-index --find-links wheels shardwright=={tool_version()}"
-    text = _BUILD_WHEEL + example.replace(_FROM_CHECKOUT, own_wheel)
+    """Change a CI example to deploy `environment` instead of staging."""
     variable = environment.upper().replace("-", "_")
-    return text.replace("staging", environment).replace("STAGING", variable).replace("Staging", environment)
+    return example.replace("STAGING", variable).replace("staging", environment)
 
 
 def source_directory() -> Path:
