@@ -1,4 +1,4 @@
-"""The pages hold together: links lead somewhere, tables agree with the code, the CI examples do what the README does."""
+"""The pages hold together: links lead somewhere, tables agree with the code, the CI examples keep secrets."""
 
 from __future__ import annotations
 
@@ -6,13 +6,12 @@ import re
 
 import pytest
 import yaml
-from tests.docs.pages import ROOT, anchors, commands, first_cells, pages, section, without_code
+from tests.docs.pages import ROOT, anchors, first_cells, pages, section, without_code
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, SpecError
 from shardwright.spec import load as spec_file
 from shardwright.spec import schema
 
-README = (ROOT / "README.md").read_text()
 DOCS = ROOT / "docs"
 CI = ["github-actions.yml", "gitlab-ci.yml"]
 
@@ -75,14 +74,6 @@ def lines(value: object) -> list[str]:
 
 
 @pytest.mark.parametrize("name", CI)
-def test_ci_examples_deploy_as_the_readme_says(name: str) -> None:
-    said = lines(yaml.safe_load((ROOT / "docs" / "ci" / name).read_text()))
-    deploy = next(c for c in commands(README) if c.startswith(".venv/bin/pyinfra"))
-    assert said.count(deploy) == 1
-    assert said.count(deploy.replace(" -y ", " --dry ")) == 1
-
-
-@pytest.mark.parametrize("name", CI)
 def test_ci_examples_install_what_is_locked(name: str) -> None:
     said = lines(yaml.safe_load((ROOT / "docs" / "ci" / name).read_text()))
     installs = [line for line in said if "pip install" in line]
@@ -105,3 +96,12 @@ def test_the_gitlab_example_reads_the_report_that_runs_write() -> None:
     document = yaml.safe_load((ROOT / "docs" / "ci" / "gitlab-ci.yml").read_text())
     assert document[".staging"]["artifacts"]["reports"]["junit"] == "reports/latest.xml"
     assert "`reports/latest.html`, `.json` and `.xml`" in (ROOT / "docs" / "reports.md").read_text()
+
+
+def test_nothing_installs_shardwright_by_name_from_an_index() -> None:
+    """The package is on no index, so the name there could be a stranger's."""
+    by_name = re.compile(r"""(?:pipx?|uv tool) install(?: +-\S+)* +["']?shardwright(?![-/\w]| @)""")
+    assert by_name.search('pip install -U "shardwright[bundle]"')
+    sources = [file for suffix in ("py", "toml", "sh") for file in (ROOT / "src").rglob(f"*.{suffix}")]
+    files = [*pages(), *(DOCS / "ci").iterdir(), *sources]
+    assert [file for file in files if by_name.search(file.read_text())] == []

@@ -118,7 +118,7 @@ def environment_text(
     """
     head = [
         "# What this cluster should be; shardwright explain spec  describes every field.",
-        f"#   pyinfra -y inventories/{scalar(name)}/inventory.py deploy/cluster.py",
+        f"#   shardwright deploy {scalar(name)}",
         f"name: {scalar(name)}",
         f"engine: {scalar(engine)} # redis, valkey or bundled; with a version: {{product: valkey, version: '>=8.0,<10'}}",
         f"shards: {shards} # at least 3",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import platform
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,6 +13,7 @@ from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bundle.lookup import default_bundle, facts_of
 
 SECONDS = 120.0
+_OWN_SERVER = "name a valkey-server or redis-server of this machine: --server FILE; or use another Linux machine"
 
 
 @contextmanager
@@ -24,6 +26,9 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
     if server is not None:
         yield server.absolute()
         return
+    if platform.system() != "Linux":
+        text = f"the bundled engine runs only on Linux; this machine is {platform.system()}"
+        raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
     facts = facts_of(default_bundle())
     with TemporaryDirectory(prefix="shardwright-") as directory:
         target = Path(directory) / "engine"
@@ -33,5 +38,5 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
         )
         if done.returncode:
             text = f"the bundled engine does not run on this machine: {done.stderr.strip()}"
-            raise ApplyError("local-engine-failed", text, hint="run the command on another Linux machine")
+            raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
         yield target / facts.server

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+import platform
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from shardwright.adapters import ansible_inventory, pyinfra_inventory
 from shardwright.app.project.ansible_files import playbook_commands, write_inventory
 from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
+from shardwright.platforms.hosts.bundle.lookup import ENGINE
 from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
 from shardwright.spec.security import ask_for
 
@@ -42,11 +44,12 @@ class NewEnvironment:
 
 @dataclass(frozen=True, slots=True)
 class InitResult:
-    """The files that were written, the commands to type next, and the user's files that were left as they are."""
+    """The files that were written, the commands to type next, the user's files that were kept, and warnings."""
 
     files: tuple[Path, ...]
     commands: tuple[str, ...]
     kept: tuple[KeptFile, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 def init(
@@ -86,7 +89,16 @@ def init(
     password = (ask_for(VARIABLE),) if hosts and VARIABLE not in env else ()
     inventory = write_inventory(home)
     commands = (*password, f"shardwright plan {place}", f"shardwright deploy {place}", *playbook_commands(inventory))
-    return InitResult((*written, inventory, *around), commands, kept)
+    warnings = tuple(_warnings(wanted.engine, local=not hosts))
+    return InitResult((*written, inventory, *around), commands, kept, warnings)
+
+
+def _warnings(engine: str, *, local: bool) -> Iterator[str]:
+    """What keeps this installation from deploying the new environment."""
+    if local and platform.system() != "Linux":
+        yield f"servers need Linux, and this machine is {platform.system()}: name Linux hosts with --host"
+    if engine == "bundled" and not ENGINE.is_file():
+        yield "this package has no bundled engine: write engine: valkey or redis, or see  shardwright explain install"
 
 
 def _with_key_from(home: Path, host: FoundHost) -> FoundHost:

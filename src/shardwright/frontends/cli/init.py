@@ -56,6 +56,8 @@ def init(directory: Path | None, force: bool, **given: Any) -> None:
         click.echo(f"kept {os.path.relpath(kept.path)}{advice}")
         for line in kept.lines:
             click.echo(f"    {line}")
+    for warning in started.warnings:
+        click.echo(f"warning: {warning}", err=True)
     click.echo("next:")
     for command in started.commands:
         click.echo(f"  {command}")

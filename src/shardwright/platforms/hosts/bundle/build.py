@@ -13,8 +13,10 @@ import importlib.util
 import os
 import platform
 import re
+import shlex
 import shutil
 import subprocess
+import sys
 import sysconfig
 import tempfile
 from collections.abc import Sequence
@@ -32,7 +34,8 @@ from shardwright.platforms.hosts.bundle.manifest import SHELL, Interpreter, Mani
 
 DEFAULT_SUITES = ("stable", "stable-backports")
 """The suites to try, in this order. The first one that has a fitting version is used."""
-_INSTALL_TOOLS = 'pip install "shardwright[bundle]"'
+_TOOLS = '"patchelf>=0.17,<1" "python-debian>=1,<2"'
+"""The extra ``bundle`` of pyproject.toml. Hints can't name that: on an index, our name could be a stranger's."""
 _ROOM = 240
 _MAX_ROUNDS = 12
 _LIBRARIES = ("lib", "zlib", "gcc-")
@@ -56,18 +59,21 @@ class BuildRequest:
         allow_expired: accept a signed Release file that has expired, for snapshots of the archive. The manifest records
             this.
         with_shell: add busybox, which a container image needs.
+        allocator: what the server reported on a machine that could run it. With it, a machine that can't run the
+            server builds the same bundle.
     """
 
     product: str = "valkey"
     suite: str | None = None
     version: str = "any"
-    arch: str = platform.machine()
+    arch: str = platform.machine().replace("arm64", "aarch64")
     prefix: str = "/opt/shardwright"
     mirror: str | None = None
     security_mirror: str | None = None
     keyring: Path = KEYRING
     allow_expired: bool = False
     with_shell: bool = False
+    allocator: str = ""
 
     @property
     def mirrors(self) -> Mirrors:
@@ -136,7 +142,7 @@ class _Build:
         self.engine: Engine = ENGINES[request.product]
         self.patchelf = _patchelf()
         if importlib.util.find_spec("debian") is None:
-            raise ApplyError("bundle-no-tool", "python-debian is not installed here", hint=_INSTALL_TOOLS)
+            raise ApplyError("bundle-no-tool", "python-debian is not installed here", hint=_install_tools())
         self.debs: list[_Deb] = []
 
     def run(self, packages: Packages | None) -> tuple[Manifest, dict[str, bytes]]:
@@ -354,11 +360,12 @@ class _Build:
     def _said(self, contents: dict[str, bytes], loader: str) -> tuple[str, str, bool]:
         """The server's version and allocator, and whether the server was run to find them out.
 
-        If this machine has another architecture, the version comes from the package, and the allocator is unknown.
+        If this machine can't run it, the version comes from the package, and the allocator from the request.
         """
         packaged = next(d for d in self.debs if d.name == self.engine.server)
-        if self.request.arch != platform.machine():
-            return str(Version.parse(packaged.version)), "unknown", False
+        if (platform.system(), platform.machine()) != ("Linux", self.request.arch):
+            allocator_seen = self.request.allocator
+            return str(Version.parse(packaged.version)), allocator_seen or "unknown", bool(allocator_seen)
         root = self.directory / "trial"
         for path, data in contents.items():
             target = root / path
@@ -377,12 +384,20 @@ def _runs(path: str) -> bool:
     return path.startswith("bin/") or os.path.basename(path).startswith("ld-")
 
 
+def _install_tools() -> str:
+    """The command that installs the tools beside shardwright. Environments that uv made have no pip."""
+    python = shlex.quote(sys.executable)
+    if importlib.util.find_spec("pip") is None:
+        return f"uv pip install --python {python} {_TOOLS}"
+    return f"{python} -m pip install {_TOOLS}"
+
+
 def _patchelf() -> str:
     """The path of patchelf: from the PyPI package, or else from the search path."""
     own = Path(sysconfig.get_path("scripts")) / "patchelf"
     found = str(own) if own.is_file() else shutil.which("patchelf")
     if found is None:
-        raise ApplyError("bundle-no-patchelf", "patchelf is not installed here", hint=_INSTALL_TOOLS)
+        raise ApplyError("bundle-no-patchelf", "patchelf is not installed here", hint=_install_tools())
     return found
 
 

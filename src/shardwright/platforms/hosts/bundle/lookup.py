@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import platform
 import shlex
 from pathlib import Path
 
@@ -27,9 +26,10 @@ def default_bundle() -> Path:
     if not ENGINE.is_file():
         raise ApplyError(
             "bundle-not-included",
-            f"no engine was bundled when this package was built; this machine is {platform.system()} {platform.machine()}",
-            hint="make one and name it in engine.bundle: shardwright bundle build; "
-            "for a backup or restore, name a server of this machine: --server FILE",
+            "this package was built without the bundled engine, for example because Debian could not be reached",
+            hint="use the hosts' packages (engine: valkey or redis); or make a bundle and name it in engine.bundle: "
+            "shardwright bundle build; for a backup or restore, name a server of this machine: --server FILE; "
+            "to install again with the engine, see  shardwright explain install",
         )
     return ENGINE
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.model.drift import Drift, Fix, Truth
-from shardwright.model.option_words import INVENTORY
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, File, KernelSetting, Mount
 from shardwright.platforms.hosts.changes.actions import (
     CreateUser,
@@ -27,7 +27,7 @@ from shardwright.platforms.hosts.state.data_directories import other_servers, st
 from shardwright.platforms.hosts.state.kernel_settings import meets
 from shardwright.platforms.hosts.state.model import HostState, PathState
 
-_DEPLOY = f"a deploy corrects it: pyinfra -y {INVENTORY} deploy/cluster.py"
+_DEPLOY = f"a deploy corrects it: shardwright deploy {ENVIRONMENT}"
 
 
 def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
