@@ -74,7 +74,7 @@ def derived_leaf(ca: Leaf, names: Sequence[str], now: datetime) -> Leaf:
     """
     created = x509.load_pem_x509_certificate(ca.certificate.encode()).not_valid_before_utc + SKEW
     start = created + max(0, (now - created) // PERIOD) * PERIOD
-    purpose = "\n".join(("shardwright leaf", fingerprint(ca.certificate), start.isoformat(), *names))
+    purpose = "\n".join(("shardwright-leaf", fingerprint(ca.certificate), start.isoformat(), *names))
     secret = _signer(ca).private_numbers().private_value.to_bytes(66)
     material = HKDF(hashes.SHA256(), 40 + 19, salt=None, info=purpose.encode()).derive(secret)
     curve = ec.SECP256R1()

@@ -39,7 +39,7 @@ PROSE = {
 FOREIGN = {
     *("--ask-become-pass", "--tags", "--list"),  # ansible
     *("--force-reinstall", "--no-build-isolation", "--no-deps", "--only-binary", "--platform"),  # pip
-    *("--find-links", "--no-index", "--wheel-dir"),  # pip
+    *("--find-links", "--no-index", "--wheel-dir", "--python"),  # pip, uv
     *(
         "--cached",
         "--show-labels",

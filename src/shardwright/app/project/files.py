@@ -67,7 +67,7 @@ def _advice(name: str, ours: str, theirs: str) -> tuple[str, tuple[str, ...]]:
     if name == "config.py" and not any("refuse_others(" in line for line in active):
         return "pyinfra exits with 0 on a mistyped inventory, unless you add", _code_of(ours)
     if name == "deploy/cluster.py" and "shardwright" not in theirs:
-        return "`shardwright deploy` runs this file, so rename it, or add", _code_of(ours)
+        return "deploys of the cluster run this file, so rename it, or add", _code_of(ours)
     if name.startswith("deploy/") and "shardwright" not in theirs:
         return "it is not shardwright's script of that name; for that, put this into another file", _code_of(ours)
     if name == "requirements/run.txt" and "pyinfra==" not in theirs:

@@ -386,6 +386,8 @@ def _runs(path: str) -> bool:
 
 def _install_tools() -> str:
     """The command that installs the tools beside shardwright. Environments that uv made have no pip."""
+    if Path(sys.prefix, "pipx_metadata.json").exists():
+        return f"pipx inject {shlex.quote(Path(sys.prefix).name)} {_TOOLS}"
     python = shlex.quote(sys.executable)
     if importlib.util.find_spec("pip") is None:
         return f"uv pip install --python {python} {_TOOLS}"
