@@ -16,7 +16,7 @@ class Absent:
 sys.meta_path.insert(0, Absent())
 import shardwright
 
-NEED_PYINFRA = ("shardwright.hosts", "shardwright.inventory", "shardwright.frontends.pyinfra")
+NEED_PYINFRA = ("shardwright.hosts", "shardwright.inventory", "shardwright.facts", "shardwright.frontends.pyinfra")
 
 def walk(package):
     for found in pkgutil.iter_modules(package.__path__, package.__name__ + "."):

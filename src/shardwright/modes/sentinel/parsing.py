@@ -106,7 +106,7 @@ def parse_sentinel(at: Address, replies: Sequence[Reply]) -> SentinelView:
     return SentinelView(
         tilt=info.get("sentinel_tilt") == "1",
         names=names,
-        watch=None if unknown else _watch(replies),
+        watch=None if unknown else parse_watch(*replies[1:5]),
         product=product,
         version=version,
         run_id=printable(process.get("run_id", "")),
@@ -115,17 +115,22 @@ def parse_sentinel(at: Address, replies: Sequence[Reply]) -> SentinelView:
     )
 
 
-def _watch(replies: Sequence[Reply]) -> Watch:
-    said = _fields(replies[1])
+def parse_watch(primary: Reply, replicas: Reply, quorum: Reply, sentinels: Reply) -> Watch:
+    """What a Sentinel knows, from its replies to SENTINEL MASTER, REPLICAS, CKQUORUM and SENTINELS.
+
+    Raises:
+        Unreadable: a reply is an error, or has the wrong format.
+    """
+    said = _fields(primary)
     flags = said.get("flags", "").split(",")
     return Watch(
         primary=_address(said),
         doubts=tuple(printable(flag) for flag in flags if flag not in _WELL),
         epoch=number(said, "config-epoch"),
         options=said,
-        replicas=parse_known(replies[2]),
-        sentinels=parse_known(replies[4]),
-        no_quorum=printable(replies[3].message) if isinstance(replies[3], ReplyError) else "",
+        replicas=parse_known(replicas),
+        sentinels=parse_known(sentinels),
+        no_quorum=printable(quorum.message) if isinstance(quorum, ReplyError) else "",
     )
 
 
