@@ -18,10 +18,10 @@ SCRIPTS = sorted((ROOT / "deploy").rglob("*.py"))
 
 # Who may import a tool: files, or directories with a slash at the end. Lazy imports count as well.
 DOORS = {
-    "pyinfra": ["shardwright/frontends/pyinfra/"],
+    "pyinfra": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh_login.py"],
     "pyinfra_cli": ["shardwright/frontends/pyinfra/"],
     "gevent": ["shardwright/frontends/pyinfra/"],
-    "paramiko": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh.py"],
+    "paramiko": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh.py", "shardwright/adapters/ssh_login.py"],
     "redis": ["shardwright/adapters/resp.py"],
     "cryptography": ["shardwright/server/certificates.py"],
     "valkey": [],

@@ -17,6 +17,7 @@ sys.meta_path.insert(0, Absent())
 import shardwright
 
 NEED_PYINFRA = ("shardwright.hosts", "shardwright.inventory", "shardwright.facts", "shardwright.frontends.pyinfra")
+NEED_PYINFRA += ("shardwright.adapters.ssh_login",)
 
 def walk(package):
     for found in pkgutil.iter_modules(package.__path__, package.__name__ + "."):

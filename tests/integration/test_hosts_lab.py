@@ -560,8 +560,7 @@ def test_runs_over_ssh_exclude_one_another_whatever_their_limits(lab: Lab, three
     lab.faults.block_ssh(three.hosts[0], refuse=True)
     third = three.run("cluster", "--limit", "h3")
     assert third.code == 0, third
-    assert "lock-elsewhere" in third.out
-    assert "the lock is on h2, as h1" in " ".join(third.out.split())
+    assert "lock-elsewhere" not in third.out, "h2 and h3 are a majority"
     assert "setting-left-out" in third.out
     assert [client(h.address, 6379).config_get("timeout")["timeout"] for h in three.hosts] == ["0", "7", "7"]
     verified = three.shardwright("verify", ".", "--json")

@@ -56,8 +56,6 @@ def entries_of(hosts: Sequence[InventoryHost], tool: Tool, section: InventorySec
         if "instances" not in entry and "ports" not in entry:
             entry |= defaults
     _add_addresses([entry for entry in entries if "address" not in entry])
-    for entry in entries:
-        entry["ssh"].pop("config", None)
     return sorted(entries, key=lambda entry: in_order(entry["name"]))
 
 

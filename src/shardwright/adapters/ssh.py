@@ -1,69 +1,35 @@
-"""Streams to servers and commands on hosts, over shardwright's own ssh connections.
-
-Used by `shardwright plan|apply|verify`, which run without pyinfra, and by Ansible's tasks on the cluster. Inside
-pyinfra, its connections are used instead (`frontends.pyinfra.tunnels`).
-
-An unknown host key is rejected, unless the spec says ``strict_host_key: false``. A changed host key is always rejected.
-"""
+"""Sessions and forwarded connections on an ssh connection of paramiko. `ssh_login` opens such connections."""
 
 from __future__ import annotations
 
 import errno
 import logging
-import os
 import platform
-import shlex
 import socket
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
 from typing import cast
 
 import paramiko
 from paramiko import Channel as Channel
 from paramiko import Transport as Transport
-from paramiko.hostkeys import InvalidHostKey
 
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.wording import printable
-from shardwright.spec.jump_host import jump_of, through
-from shardwright.spec.model import HostSpec
 
 logging.getLogger("paramiko").addHandler(logging.NullHandler())  # it logs tracebacks of errors that it also raises
 
-CONNECT_LIMIT = 15.0
-"""Seconds for one ssh connection, login included."""
 KEEPALIVE_SECONDS = 5
 DEAD_PEER_SECONDS = 20
 TCP_RXT_CONNDROPTIME = 0x80
 """What macOS has in place of `TCP_USER_TIMEOUT`, in seconds. Python has no name for it."""
 PROHIBITED = 1
 """sshd's error code if it forbids forwarding. With any other code, the server does not accept the connection."""
-SHOWN = 60
-"""Characters of a damaged line that an error quotes."""
 
 
 class SessionRefused(ConnectionError):
     """sshd opens no further session on this connection."""
-
-
-def log_in(host: HostSpec) -> Transport:
-    """Open a connection to the host.
-
-    Raises:
-        OSError: the host can't be reached, has the wrong key, or refuses the login.
-    """
-    try:
-        transport = _login(host).get_transport()
-    except socket.gaierror as error:
-        raise ConnectionError(f"{host.connect}: {error.strerror}") from error
-    except (paramiko.SSHException, EOFError) as error:
-        raise ConnectionError(str(error) or type(error).__name__) from error
-    assert transport is not None
-    keep_alive(transport)
-    return transport
 
 
 def keep_alive(transport: Transport) -> None:
@@ -169,54 +135,3 @@ def forwarded(transport: paramiko.Transport, host: str, endpoint: Endpoint, time
         raise ConnectionError(f"ssh to {host}: {error}") from error
     channel.settimeout(timeout)
     return cast(socket.socket, channel)
-
-
-def _login(host: HostSpec) -> paramiko.SSHClient:
-    client = paramiko.SSHClient()
-    known = Path(host.ssh.known_hosts or "~/.ssh/known_hosts").expanduser()
-    if known.exists():
-        _load(client, known)
-    client.set_missing_host_key_policy(paramiko.RejectPolicy() if host.ssh.strict_host_key else _AcceptNew(known))
-    client.connect(
-        host.connect or host.address,
-        port=host.ssh.port,
-        username=host.ssh.user,
-        key_filename=str(Path(host.ssh.key).expanduser()) if host.ssh.key else None,
-        timeout=CONNECT_LIMIT,
-        banner_timeout=CONNECT_LIMIT,
-        auth_timeout=CONNECT_LIMIT,
-        sock=_jump(host),
-    )
-    return client
-
-
-def _load(client: paramiko.SSHClient, known: Path) -> None:
-    try:
-        client.load_host_keys(str(known))
-    except InvalidHostKey as error:
-        line = printable(error.line[:SHOWN])
-        raise ConnectionError(f"{known} has a damaged line; correct or delete it: {line}...") from error
-
-
-def _jump(host: HostSpec) -> paramiko.ProxyCommand | None:
-    """Connect through a jump host with this machine's ssh program, which knows the user's configuration and agent."""
-    if not jump_of(host):
-        return None
-    return paramiko.ProxyCommand(shlex.join(through(host, f"[{host.connect or host.address}]:{host.ssh.port}")))
-
-
-class _AcceptNew(paramiko.MissingHostKeyPolicy):
-    """Accepts and saves the key of a new host, as ssh does with ``accept-new``."""
-
-    def __init__(self, known: Path) -> None:
-        self._known = known
-
-    def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:
-        """See `paramiko.MissingHostKeyPolicy`."""
-        client.get_host_keys().add(hostname, key.get_name(), key)
-        self._known.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with self._known.open("ab+") as file:
-            size = file.seek(0, os.SEEK_END)
-            file.seek(max(0, size - 1))
-            begins = b"" if file.read() in (b"", b"\n") else b"\n"  # the last line may have no newline
-            file.write(begins + f"{hostname} {key.get_name()} {key.get_base64()}\n".encode())

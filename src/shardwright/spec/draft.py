@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from shardwright.errors import Problem, SpecError
+from shardwright.model.secret import Secret
 from shardwright.spec.model import Mode, Platform
 from shardwright.spec.names import nearest
 from shardwright.spec.pasted_text import AS_FIELDS
@@ -104,6 +105,7 @@ class Draft:
     """`sections` holds the valid top-level fields except hosts; `hosts` holds the valid hosts with their index.
 
     `read_secret` returns the fields of the Kubernetes Secret with a name; none if it does not exist.
+    `sudo_passwords` has the password of each source, by the JSON of that source.
     `inventory_names` has the name of each host, if the hosts come from an inventory.
     """
 
@@ -116,6 +118,7 @@ class Draft:
     warnings: list[Problem] = field(default_factory=list)
     read_secret: Callable[[str], Mapping[str, bytes]] | None = None
     inventory_names: tuple[str, ...] = ()
+    sudo_passwords: dict[str, Secret | None] = field(default_factory=dict)
 
     def get(self, name: str, kind: type[S]) -> S | None:
         """The section `name`; None if it is invalid."""
@@ -353,7 +356,7 @@ def _report(made: Draft, at: Path, error: ValidationError) -> None:
 def _unknown(made: Draft, path: Path) -> None:
     key = str(path[-1])
     found = key_shown(path[:-1], key)
-    model = _MODELS.get(_pattern(path[:-1]))
+    model = PasswordSection if path[-3:-1] == ("ssh", "sudo_password") else _MODELS.get(_pattern(path[:-1]))
     known = list(model.model_fields) if model else []
     hint = nearest(key, known)
     if model is KubernetesSection and key.lower().startswith(_OUTSIDE):

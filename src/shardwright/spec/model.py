@@ -85,16 +85,20 @@ class EngineChoice:
 
 @dataclass(frozen=True, slots=True)
 class Ssh:
-    """How pyinfra connects to a host. `port` is TCP; `key` and `known_hosts` are paths on the control machine."""
+    """How to log in to a host. Where a field is None, the user's ssh configuration decides.
+
+    `key`, `known_hosts` and `config` are paths on the control machine.
+    """
 
     user: str | None = None
-    port: int = 22
+    port: int | None = None
     key: str | None = None
     known_hosts: str | None = None
     strict_host_key: bool = True
     sudo: bool = True
     jump: str | None = None
     sudo_password: Secret | None = None
+    config: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,9 @@ from typing import LiteralString
 
 from pydantic_core import PydanticCustomError
 
+from shardwright.spec.jump_host import hops
+from shardwright.spec.model import Ssh
+
 LOCAL = "@local"
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _CONNECT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,252}")
@@ -67,6 +70,17 @@ def connect_name(text: str) -> str:
         return text
     hint = "user and port go to ssh.user and ssh.port" if re.search(r"[@:]", text) else ""
     raise refuse("connect-malformed", _described(text), f'a host name, an address, or "{LOCAL}" for this machine', hint)
+
+
+def jump(text: str) -> str:
+    """Jump hosts, as for ssh's `ProxyJump`."""
+    try:
+        if text:
+            hops(text, Ssh())
+    except ValueError:
+        wanted = "[user@]host[:port], several separated by commas, or none"
+        raise refuse("connect-malformed", _described(text), wanted) from None
+    return text
 
 
 def domain_name(text: str) -> str:

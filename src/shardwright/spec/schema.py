@@ -25,7 +25,7 @@ from shardwright.spec.model import (
 )
 from shardwright.spec.names import refuse
 from shardwright.spec.section import PathText, Section
-from shardwright.spec.security_schema import SecuritySection, TlsSection, UserSection
+from shardwright.spec.security_schema import PasswordSection, SecuritySection, TlsSection, UserSection
 from shardwright.spec.sidecars import EXPORTER, HAPROXY, Listen
 from shardwright.spec.storage_schema import BackupSection, MountSection, StorageSection
 from shardwright.spec.value_limits import Between, word
@@ -77,7 +77,9 @@ class SshSection(Section):
     known_hosts: PathText = Field(default="", description="path of a known_hosts file")
     strict_host_key: bool = Field(default=True, description="whether unknown host keys are refused")
     sudo: bool = Field(default=True, description="whether to become root by sudo")
-    jump: Annotated[str, AfterValidator(names.connect_name)] = Field(default="", description="a jump host")
+    sudo_password: PasswordSection = Field(default=SecuritySection().password, description="where to read it")
+    jump: Annotated[str, AfterValidator(names.jump)] = Field(default="", description="jump hosts: [user@]host[:port]")
+    config: PathText = Field(default="", description="path of an ssh configuration")
 
 
 class HostSection(Section):

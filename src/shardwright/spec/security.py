@@ -12,7 +12,7 @@ import os
 import re
 import shlex
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path as FilePath
 
 from shardwright.engines import check_password
@@ -22,7 +22,7 @@ from shardwright.spec.checks import ssh_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import Ssh
 from shardwright.spec.regular_files import decoded, read_regular
-from shardwright.spec.schema import EngineSection, SshSection
+from shardwright.spec.schema import EngineSection, KubernetesSection, SshSection
 from shardwright.spec.security_schema import PasswordSection, SecuritySection, UserSection
 from shardwright.spec.yaml_lines import Path, path_text
 
@@ -42,6 +42,7 @@ def check(draft: Draft, env: Mapping[str, str] | None) -> dict[str, Secret]:
         env: environment variables that may contain passwords; None: no password is read, and `UNREAD` replaces each.
     """
     _files(draft)
+    _read_sudo_passwords(draft, env)
     section = draft.get("security", SecuritySection)
     if section is None:
         return {}
@@ -146,10 +147,44 @@ def _whether(draft: Draft, section: SecuritySection) -> None:
 
 def ssh_login(draft: Draft, section: SshSection) -> Ssh:
     """The section `ssh` as a value, with absolute paths on this machine."""
-    key, known = (str(local_path(draft, p)) if p else None for p in (section.key, section.known_hosts))
+    paths = section.key, section.known_hosts, section.config
+    key, known_hosts, config = (str(local_path(draft, path)) if path else None for path in paths)
     return Ssh(
-        section.user or None, section.port, key, known, section.strict_host_key, section.sudo, section.jump or None
+        user=section.user or None,
+        port=section.port if "port" in section.model_fields_set else None,
+        key=key,
+        known_hosts=known_hosts,
+        strict_host_key=section.strict_host_key,
+        sudo=section.sudo,
+        jump=section.jump or None,
+        sudo_password=draft.sudo_passwords.get(section.sudo_password.model_dump_json()),
+        config=config,
     )
+
+
+def _read_sudo_passwords(draft: Draft, env: Mapping[str, str] | None) -> None:
+    """Reads each source once. The rules for the passwords of servers do not apply: this one exists already."""
+    for at, section in _ssh_sections(draft):
+        source, place = section.sudo_password, (*at, "sudo_password")
+        if not is_given(source) or source.model_dump_json() in draft.sudo_passwords:
+            continue
+        text = UNREAD if env is None else _read(draft, source, place, env)
+        if text and re.search(r"[\0\r\n]", text):
+            draft.refuse("password-control-character", place, "a line break or NUL in the password", "one line")
+        draft.sudo_passwords[source.model_dump_json()] = Secret(text) if text else None
+
+
+def _ssh_sections(draft: Draft) -> Iterator[tuple[Path, SshSection]]:
+    if common := draft.get("ssh", SshSection):
+        yield ("ssh",), common
+    for index, host in draft.hosts:
+        yield ("hosts", index, "ssh"), host.ssh
+    if pods := draft.get("kubernetes", KubernetesSection):
+        yield ("kubernetes", "ssh"), pods.ssh
+        for index, node in enumerate(pods.nodes):
+            yield ("kubernetes", "nodes", index, "ssh"), node.ssh
+        if pods.storage.nfs and pods.storage.nfs.ssh:
+            yield ("kubernetes", "storage", "nfs", "ssh"), pods.storage.nfs.ssh
 
 
 def local_path(draft: Draft, text: str) -> FilePath:

@@ -111,7 +111,7 @@ def test_a_group_of_an_ansible_inventory_becomes_a_cluster_yml(tmp_path: Path) -
     named = [*found[:2], type(found[2])("c3", "10.0.0.3", "c", ssh=found[2].ssh)]
     spec = load(write_environment(tmp_path, "x", hosts=named)[0], {"SHARDWRIGHT_PASSWORD": "long enough for that"})
     assert [h.ssh.user for h in spec.hosts] == ["ops", "ops", "root"]
-    assert [h.ssh.port for h in spec.hosts] == [2222, 2222, 22]
+    assert [h.ssh.port for h in spec.hosts] == [2222, 2222, None]
     assert [h.connect or h.address for h in spec.hosts] == ["10.0.0.1", "c2.mgmt", "10.0.0.3"]
 
 

@@ -18,7 +18,7 @@ from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product, Ssh
 
 
-def spec(*numbers, port=22):
+def spec(*numbers, port=None):
     hosts = tuple(HostSpec(f"h{n}", f"127.0.0.{n}", (7000,), ssh=Ssh(port=port)) for n in numbers)
     return ClusterSpec("cache", EngineChoice(Product.VALKEY), 3, 1, hosts)
 

@@ -118,6 +118,17 @@ def through_hosts(
     return connect if spec.transport is Transport.SSH else None
 
 
+def login_data(host: HostSpec) -> dict[str, Any]:
+    """The host data with which pyinfra logs in as `open_connections` does."""
+    from shardwright.adapters import ssh_login  # paramiko is slow to import
+    from shardwright.platforms.hosts.login_errors import failed_login
+
+    try:
+        return ssh_login.login_data(host)
+    except OSError as error:
+        raise failed_login(host, error) from error
+
+
 def keep_alive(transport: Any) -> None:
     """Make a connection of paramiko notice a dead peer."""
     from shardwright.adapters import ssh  # paramiko is slow to import

@@ -72,7 +72,11 @@ def _ssh_options(host: HostSpec) -> str:
     if ssh.known_hosts:
         options["UserKnownHostsFile"] = ssh.known_hosts
     words = [f"-o {shlex.quote(f'{name}={value}')}" for name, value in options.items()]
-    if jump_of(host):
+    if ssh.config:
+        words.append(f"-F {shlex.quote(ssh.config)}")
+    if ssh.jump and not jump_of(host):
+        words.append("-o ProxyJump=none")
+    elif ssh.jump:
         command = shlex.join(through(host, "[%h]:%p"))
         words.append(f"-o {shlex.quote(f'ProxyCommand={command}')}")
     return " ".join(words)

@@ -37,7 +37,10 @@ def check(environment: str, as_json: bool) -> None:
     from shardwright.platforms.hosts.storage.verdict import verdict
     from shardwright.report.columns import columns
 
-    found = measure_storage(read_environment(find_file(environment), passwords=False))
+    loaded = read_environment(find_file(environment), passwords=False)
+    if any(host.ssh.sudo_password for host in loaded.spec.hosts):
+        loaded = read_environment(find_file(environment))
+    found = measure_storage(loaded)
     if as_json:
         rows = [_json_row(state, findings) for state, findings in found]
         click.echo(json.dumps({"storage": rows}, indent=2))

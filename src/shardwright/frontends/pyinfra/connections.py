@@ -18,9 +18,8 @@ from pyinfra.api.host import Host
 from pyinfra.connectors.local import LocalConnector
 from pyinfra.connectors.ssh import SSHConnector
 
-from shardwright.app.hosts.hosts_over_ssh import keep_alive
+from shardwright.app.hosts.hosts_over_ssh import keep_alive, login_data
 from shardwright.errors import ObservationError
-from shardwright.frontends.pyinfra import jump
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.secret import Secret
 from shardwright.platforms.hosts.bootstrap import COMMAND
@@ -29,28 +28,16 @@ from shardwright.platforms.hosts.control.programs import in_background
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.login_errors import failed_login
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.spec.jump_host import jump_of, strictness
 from shardwright.spec.model import HostSpec
-from shardwright.spec.ssh_key import has_passphrase
 
 
 def ssh_data(host: HostSpec) -> dict[str, Any]:
-    """The host data for pyinfra's ssh connector; empty for ``@local``."""
-    if host.connect == "@local":
-        return {}
-    ssh = host.ssh
-    data = {
-        "ssh_hostname": host.connect or host.address,
-        "ssh_port": ssh.port,
-        "ssh_strict_host_key_checking": strictness(host),
-        "ssh_connect_retries": 2,
-        "ssh_paramiko_connect_kwargs": {"banner_timeout": 15, "auth_timeout": 15, "channel_timeout": 30},
-        "ssh_user": ssh.user,
-        "ssh_key": ssh.key if ssh.key and not has_passphrase(ssh.key) else None,
-        "ssh_known_hosts_file": ssh.known_hosts,
-        "ssh_config_file": jump.config_file([host]) if jump_of(host) else "",
-    }
-    return {name: value for name, value in data.items() if value}
+    """The host data for pyinfra's ssh connector; empty for ``@local``.
+
+    Raises:
+        ObservationError: the ssh configuration can't be read.
+    """
+    return {} if host.connect == "@local" else login_data(host)
 
 
 class PyinfraConnections(SshConnections):
@@ -132,13 +119,16 @@ class PyinfraConnections(SshConnections):
             return super()._log_in(host)
         target = self._hosts[host.name]
         connector: Any = target.connector
+        earlier = connector.client
         try:
             if target.connected:
-                self._replaced.append(connector.client)
+                self._replaced.append(earlier)
                 connector.connect()
             else:
                 target.connect(show_errors=False, raise_exceptions=True)
         except PyinfraError as error:
+            if target.connected:
+                connector.client = earlier
             raise ConnectionError(str(error)) from error
         transport = self._existing(host)
         if transport is None:

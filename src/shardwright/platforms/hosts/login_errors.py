@@ -13,6 +13,9 @@ from shardwright.spec.ssh_key import has_passphrase
 _CHANGED = re.compile(r"HOST IDENTIFICATION HAS CHANGED|Host key for server \S+ does not match")
 _UNKNOWN = re.compile(r"No host key for (\S+)|Host key verification failed|not found in known_hosts")
 _REFUSED = re.compile(r"Permission denied \(|[Aa]uthentication|key file is encrypted")
+_MISREAD = re.compile(r"not a valid \w+ private key file|encountered \w+ key, expected \w+ key|Invalid key")
+"""paramiko reports its last try, which may be to read a refused key as one of another type."""
+_JUMP = re.compile(r"jump host (\S+): ")
 _SHOWN = 400
 """Characters at the end of the words that an error quotes."""
 
@@ -25,14 +28,17 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
         words: the message of the ssh client.
         login: where the user has named the ssh user and key.
     """
+    words = _MISREAD.sub("Authentication failed.", words)
     said, key = quoted(words), host.ssh.key
+    jump = _JUMP.search(words)
     if _CHANGED.search(words):
-        return host_key_changed(host)
+        return host_key_changed(host, jump=jump[1] if jump else "")
     if unknown := _UNKNOWN.search(words):
         known_hosts = _known_hosts(host)
+        whose = f"its jump host {jump[1]}" if jump else unknown[1] or "it"
         return ObservationError(
             "host-key-unknown",
-            f"{subject(host)}: no ssh host key for {unknown[1] or 'it'} in {known_hosts}",  # or for its jump host
+            f"{subject(host)}: no ssh host key for {whose} in {known_hosts}{_or_configured(host)}",
             hint=f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints",
         )
     if not _REFUSED.search(words):
@@ -54,7 +60,7 @@ def failed_login(host: HostSpec, error: BaseException) -> ObservationError:
     while cause is not None:
         if hasattr(cause, "expected_key"):
             return host_key_changed(host, found=cause.key.fingerprint, known=cause.expected_key.fingerprint)
-        cause = cause.__cause__ or cause.__context__
+        cause = cause.__cause__ if cause.__suppress_context__ else cause.__context__
     return login_error(host, str(error))
 
 
@@ -63,14 +69,19 @@ def quoted(words: str) -> str:
     return " ".join(words.split())[-_SHOWN:]
 
 
-def host_key_changed(host: HostSpec, *, found: str = "", known: str = "") -> ObservationError:
+def host_key_changed(host: HostSpec, *, found: str = "", known: str = "", jump: str = "") -> ObservationError:
     """The error for a host with another key than the known one. `found` and `known` are their fingerprints, if any."""
     keys = f" (found {found}, expected {known})" if found else ""
+    whose = f"the ssh host key of its jump host {jump}" if jump else "its ssh host key"
     return ObservationError(
         "host-key-changed",
-        f"{subject(host)}: its ssh host key is not the one in {_known_hosts(host)}{keys}",
+        f"{subject(host)}: {whose} is not the one in {_known_hosts(host)}{_or_configured(host)}{keys}",
         hint="find out why: the host was reinstalled, or another machine pretends to be it; only then replace its key there",
     )
+
+
+def _or_configured(host: HostSpec) -> str:
+    return "" if host.ssh.known_hosts else ", or in the UserKnownHostsFile of your ssh configuration"
 
 
 def _known_hosts(host: HostSpec) -> str:

@@ -41,7 +41,8 @@ def require_run(host: HostSpec, ok: bool, lines: Iterable[str], errors: Iterable
 def sudo_rule(user: str, said: str) -> str:
     """The sudoers rule that lets `user` become root without a password or terminal, depending on what sudo printed."""
     rule = f"Defaults:{user} !requiretty" if "tty" in said else f"{user} ALL=(root) NOPASSWD: ALL"
-    return f"put into /etc/sudoers.d/shardwright: {rule}"
+    other_way = "set ssh.sudo_password in cluster.yml, or " if "required" in said else ""
+    return f"{other_way}put into /etc/sudoers.d/shardwright: {rule}"
 
 
 def password_rejected(host: HostSpec, words: str) -> ObservationError:

@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     from shardwright.adapters.ssh import Channel, Transport
 
 RETRY_SECONDS = 5
-"""How long a host that did not answer counts as unreachable. A login that it refused is never repeated."""
+"""How long a host that did not answer counts as unreachable."""
+REFUSAL_SECONDS = 60
+"""How long a refused login is not repeated: hosts ban addresses that fail often."""
 
 
 class SshConnections:
@@ -107,7 +109,7 @@ class SshConnections:
 
     def _log_in(self, host: HostSpec) -> Transport:
         """Open a new connection. Raises `OSError` if that fails."""
-        from shardwright.adapters.ssh import log_in
+        from shardwright.adapters.ssh_login import log_in
 
         transport = self._current[host.name] = log_in(host)
         self._opened.append(transport)
@@ -125,7 +127,8 @@ class SshConnections:
                 return transport
             if host.name in self._failures:
                 failure, since = self._failures[host.name]
-                if failure.code != "host-unreachable" or time.monotonic() - since < RETRY_SECONDS:
+                pause = RETRY_SECONDS if failure.code == "host-unreachable" else REFUSAL_SECONDS
+                if time.monotonic() - since < pause:
                     raise failure
             try:
                 return self._log_in(host)

@@ -1,0 +1,239 @@
+"""What ssh would do for a host: the user's ssh configuration and known_hosts, under the `ssh` fields of the spec.
+
+The ssh program evaluates the configuration (`ssh -G`), because only it knows all of `Match`, `Include` and its tokens.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import getpass
+import hmac
+import os
+import pwd
+import re
+import shlex
+import subprocess
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from shardwright.spec.jump_host import NONE
+from shardwright.spec.model import Ssh
+
+Options = Mapping[str, list[str]]
+"""The values of each option, by its name in lower case."""
+
+SSH_SECONDS = 10
+SYSTEM = Path("/etc/ssh")
+_RELEVANT = re.compile(
+    r"^\s*(hostname|user|port|identit|certificatefile|proxy|\w*knownhostsfile|hostkeyalias|connecttimeout|canonical)",
+    re.IGNORECASE | re.MULTILINE,
+)
+_DEFAULT_KEYS = {"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519"}
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """How to log in to one host.
+
+    Attributes:
+        name: what is given to ssh.
+        hostname: what ssh connects to.
+        user: None for the current one.
+        port: TCP port.
+        keys: the named key files that exist; with none, the default keys count.
+        only_keys: whether the agent's other keys stay unused (`IdentitiesOnly`).
+        certificate: `CertificateFile`.
+        agent: path of the agent's socket, if it is not that of $SSH_AUTH_SOCK; empty for no agent.
+        known_hosts: the user's files. New keys go to the first.
+        system_known_hosts: `GlobalKnownHostsFile`.
+        key_alias: `HostKeyAlias`.
+        accepts_new: whether the configuration accepts new host keys.
+        proxy_jump: `ProxyJump`; empty for none.
+        proxy_command: `ProxyCommand`; empty for none.
+        seconds: `ConnectTimeout`.
+    """
+
+    name: str
+    hostname: str
+    user: str | None
+    port: int
+    keys: tuple[str, ...]
+    only_keys: bool
+    certificate: str
+    agent: str | None
+    known_hosts: tuple[str, ...]
+    system_known_hosts: tuple[str, ...]
+    key_alias: str
+    accepts_new: bool
+    proxy_jump: str
+    proxy_command: str
+    seconds: int | None
+
+    @property
+    def key_name(self) -> str:
+        """The host's name in known_hosts, unless it has a `key_alias`."""
+        return self.hostname if self.port == 22 else f"[{self.hostname}]:{self.port}"
+
+
+def resolve(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Login:
+    """The login to `name`. The fields of `ssh` count like options on ssh's command line.
+
+    Args:
+        name: a host or an alias.
+        ssh: the fields of the spec.
+        parse: reads a file and returns the options for a name; used if the ssh program is missing or fails.
+    """
+    options = _options(name, ssh, parse)
+
+    def one(option: str) -> str:
+        value = next(iter(options.get(option, ())), "")
+        return "" if value.lower() == NONE else value
+
+    hostname, user, port = one("hostname") or name, ssh.user or one("user"), ssh.port or int(one("port") or 22)
+
+    def expanded(text: str) -> str:
+        return re.sub("%(.)", lambda match: token(match[1]), text)
+
+    def token(letter: str) -> str:
+        if letter == "u" or (letter == "r" and not user):
+            return getpass.getuser()
+        machine = os.uname().nodename
+        values = {"%": "%", "h": hostname, "p": port, "r": user, "n": name, "k": one("hostkeyalias") or name}
+        values |= {"d": Path.home(), "i": os.getuid(), "l": machine, "L": machine.partition(".")[0]}
+        return str(values.get(letter, f"%{letter}"))
+
+    def path(text: str) -> str:
+        return os.path.expanduser(os.path.expandvars(expanded(text)))
+
+    def paths(option: str, default: str) -> tuple[str, ...]:
+        return tuple(map(path, re.split(r" +(?=[/~%])", one(option) or default)))
+
+    identities = options.get("identityfile", [])
+    named = [] if set(identities) >= _DEFAULT_KEYS else [path(key) for key in identities]
+    agent = options.get("identityagent", ["SSH_AUTH_SOCK"])[0]
+    return Login(
+        name=name,
+        hostname=hostname,
+        user=user or None,
+        port=port,
+        keys=tuple(key for key in dict.fromkeys([ssh.key, *named]) if key and os.path.isfile(key)),
+        only_keys=one("identitiesonly") == "yes",
+        certificate=path(one("certificatefile")),
+        agent=None if agent == "SSH_AUTH_SOCK" else path(one("identityagent")),
+        known_hosts=(ssh.known_hosts,)
+        if ssh.known_hosts
+        else paths("userknownhostsfile", "~/.ssh/known_hosts ~/.ssh/known_hosts2"),
+        system_known_hosts=paths("globalknownhostsfile", f"{SYSTEM}/ssh_known_hosts"),
+        key_alias=one("hostkeyalias"),
+        accepts_new=one("stricthostkeychecking") in ("accept-new", "false", "no", "off"),
+        proxy_jump=expanded(one("proxyjump")),
+        proxy_command=expanded(one("proxycommand")),
+        seconds=int(one("connecttimeout")) or None if one("connecttimeout").isdigit() else None,
+    )
+
+
+def _options(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Options:
+    file = ssh.config or os.path.expanduser("~/.ssh/config")
+    exists = os.path.exists(file)
+    if ssh.config and not exists:
+        raise FileNotFoundError(f"no ssh configuration {file}")
+    if not exists and not _system_matters():
+        return {}
+    words = ["ssh", "-G"]
+    words += ["-F", file] if exists and file != _file_of_ssh() else []
+    words += ["-l", ssh.user] if ssh.user else []
+    words += ["-p", str(ssh.port)] if ssh.port else []
+    try:
+        done = subprocess.run(
+            [*words, "--", name], stdin=subprocess.DEVNULL, capture_output=True, timeout=SSH_SECONDS, check=True
+        )
+    except (OSError, subprocess.SubprocessError):
+        return parse(file, name) if exists else {}
+    options: dict[str, list[str]] = {}
+    for line in os.fsdecode(done.stdout).splitlines():
+        option, _, value = line.partition(" ")
+        options.setdefault(option, []).append(value)
+    return options
+
+
+def _file_of_ssh() -> str:
+    """The file that ssh reads by itself, before that of the system. Unlike pyinfra, it ignores $HOME."""
+    with suppress(KeyError):
+        return f"{pwd.getpwuid(os.getuid()).pw_dir}/.ssh/config"
+    return ""
+
+
+def _system_matters() -> bool:
+    """Whether the system's configuration can change a login. Usually not, which saves a process for each host."""
+    return any(_RELEVANT.search(_text(file)) for file in (SYSTEM / "ssh_config", *SYSTEM.glob("ssh_config.d/*")))
+
+
+def _text(file: Path | str) -> str:
+    try:
+        return Path(file).read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
+
+
+def proxy_command(login: Login, config: str | None) -> str:
+    """The `ProxyCommand` that the ssh program would use for the login; empty for none."""
+    if not login.proxy_jump:
+        return login.proxy_command.replace("%", "%%")
+    earlier, _, last = login.proxy_jump.rpartition(",")
+    words = ["ssh", *(["-F", config] if config else []), *(["-J", earlier] if earlier else [])]
+    return shlex.join([*words, "-W", "[%h]:%p", f"ssh://{last.removeprefix('ssh://')}"])
+
+
+def host_keys(login: Login) -> list[str] | None:
+    """The known keys of the host, each as ``TYPE BASE64``, without revoked ones; None if the host is not listed.
+
+    Like ssh, it skips damaged lines.
+    """
+    name = (login.key_alias or login.key_name).lower()
+    keys: list[str] = []
+    revoked: set[str] = set()
+    for marker, patterns, key in _entries((*login.known_hosts, *login.system_known_hosts)):
+        if marker == "@revoked":
+            revoked.add(key)
+        elif not marker and _matches(patterns, name) and _is_key(key):
+            keys.append(key)
+    return [key for key in keys if key not in revoked] if keys else None
+
+
+def _entries(files: Iterable[str]) -> Iterator[tuple[str, str, str]]:
+    for file in files:
+        for line in _text(file).splitlines():
+            fields = line.split()
+            marker = fields.pop(0) if line.lstrip().startswith("@") else ""
+            if len(fields) >= 3 and not fields[0].startswith("#"):
+                yield marker, fields[0], f"{fields[1]} {fields[2]}"
+
+
+def _matches(patterns: str, name: str) -> bool:
+    if patterns.startswith("|1|"):
+        salt, _, digest = patterns.removeprefix("|1|").partition("|")
+        return hmac.digest(_decoded(salt), name.encode(), "sha1") == _decoded(digest)
+    found = [pattern for pattern in patterns.lower().split(",") if _fits(pattern.removeprefix("!"), name)]
+    return bool(found) and not any(pattern.startswith("!") for pattern in found)
+
+
+def _fits(pattern: str, name: str) -> bool:
+    if "*" not in pattern and "?" not in pattern:
+        return pattern == name
+    return re.fullmatch(re.escape(pattern).replace(r"\*", ".*").replace(r"\?", "."), name) is not None
+
+
+def _is_key(key: str) -> bool:
+    """Whether the encoded key starts with the name of its type."""
+    kind, _, encoded = key.partition(" ")
+    return _decoded(encoded)[4:].startswith(kind.encode())
+
+
+def _decoded(text: str) -> bytes:
+    try:
+        return base64.b64decode(text, validate=True)
+    except (binascii.Error, ValueError):
+        return b""
