@@ -14,7 +14,7 @@ from xdist.scheduler.protocol import Scheduling
 SPREAD = ("tests/contract/", "tests/engine/", "tests/integration/test_hosts_lab.py")
 # A cluster's lock on this machine goes by its name. Files whose clusters have the same name run in one process.
 SAME_NAME = {
-    "source": ("test_backup.py", "test_seed_boot.py"),
+    "source": ("test_backup.py",),
     "cache": (
         *("test_backup_schedule.py", "test_adopt_sentinels.py"),
         *("test_first_minutes.py", "test_readme_runs.py"),

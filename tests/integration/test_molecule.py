@@ -19,7 +19,10 @@ ROLES = sorted({p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir()} 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize("role", ROLES)
+# In every run, test_ansible_lab.py applies `host` and `cluster` twice, and compares the result with that of pyinfra.
+@pytest.mark.parametrize(
+    "role", [pytest.param(r, marks=[pytest.mark.long] * (r in ("host", "cluster"))) for r in ROLES]
+)
 def test_scenario(role: str, tmp_path: Path) -> None:
     reason = Lab.available()
     if reason:

@@ -65,7 +65,7 @@ class Backups:
 def backups(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Backups]:
     directory = tmp_path_factory.mktemp("source")
     with lab(directory, 4, password=PASSWORD) as made:
-        yield Backups(Site(made, directory, "source", replicas=0))
+        yield Backups(Site(made, directory, "seeds", replicas=0))
 
 
 def shaped(local: Local, shards: int, replicas: int, more: str = "") -> None:
@@ -99,8 +99,9 @@ def test_an_encrypted_backup_shrinks_to_three_shards_and_survives_a_crash(backup
     assert contents(local.ports[0], CANARY) == backups.contents
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(("shards", "save", "files"), [(6, '["3600 1"]', 6), (4, "[]", 0)])
+@pytest.mark.parametrize(
+    ("shards", "save", "files"), [(6, '["3600 1"]', 6), pytest.param(4, "[]", 0, marks=pytest.mark.long)]
+)
 def test_without_append_only_files(backups: Backups, local: Local, shards: int, save: str, files: int) -> None:
     """A server that saves nothing must not find the backup again at a later start."""
     shaped(local, shards, 0, f"persistence: {{aof: false, save: {save}}}")
@@ -130,7 +131,6 @@ def test_fields_of_hashes_that_expired_since_are_not_missed(backups: Backups, lo
     assert_back(local, backups, 4)
 
 
-@pytest.mark.long
 def test_keys_in_slots_of_another_shard_are_left_out_by_copying(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     folder = backups.make(local.directory)
@@ -155,7 +155,6 @@ def test_keys_are_copied_if_no_server_has_room_for_a_whole_snapshot(backups: Bac
     assert_back(local, backups, 6)
 
 
-@pytest.mark.long
 def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     folder = backups.make(local.directory)
@@ -172,7 +171,6 @@ def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backup
     assert_back(local, backups, 4)
 
 
-@pytest.mark.long
 def test_a_server_that_has_lost_its_mark_keeps_its_data(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
