@@ -771,11 +771,10 @@ def cut_snapshot(data: Path) -> Path:
     ("kept", "damage", "role", "words"),
     [
         ("{aof: true, save: []}", spoil_aof, "master", "Bad file format reading the append only file"),
-        ("{aof: false}", cut_snapshot, "slave", "Short read or OOM loading DB"),
+        pytest.param("{aof: false}", cut_snapshot, "slave", "Short read or OOM loading DB", marks=pytest.mark.long),
     ],
     ids=["aof-of-a-primary", "snapshot-of-a-replica"],
 )
-@pytest.mark.long
 def test_damaged_data_is_named_left_alone_and_given_back_by_another_member(
     local: Local, kept: str, damage: Callable[[Path], Path], role: str, words: str
 ) -> None:
