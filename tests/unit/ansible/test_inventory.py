@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from pathlib import Path
 
 import pytest
 from tests.unit.ansible.conftest import PASSWORD
 
-from shardwright.adapters.ansible_inventory import hosts_of, read_inventory
+from shardwright.adapters.ansible_inventory import read_inventory
 from shardwright.errors import ApplyError, SpecError
 from shardwright.frontends.ansible import blueprint_data, inventory
 from shardwright.spec.load import load
@@ -101,8 +102,14 @@ LISTED = {
 }
 
 
+@pytest.fixture
+def listed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("shardwright.adapters.ansible_inventory._output", lambda *_: json.dumps(LISTED))
+
+
+@pytest.mark.usefixtures("listed")
 def test_a_group_of_an_ansible_inventory_becomes_a_cluster_yml(tmp_path: Path) -> None:
-    found = hosts_of(LISTED, "caches", "inv")
+    found = read_inventory("inv", "caches")
     assert [(h.name, h.address, h.zone, h.connect) for h in found] == [
         ("c1.example.net", "10.0.0.1", "a", ""),
         ("c2", "10.0.0.2", "b", "c2.mgmt"),
@@ -115,14 +122,15 @@ def test_a_group_of_an_ansible_inventory_becomes_a_cluster_yml(tmp_path: Path) -
     assert [h.connect or h.address for h in spec.hosts] == ["10.0.0.1", "c2.mgmt", "10.0.0.3"]
 
 
+@pytest.mark.usefixtures("listed")
 def test_hosts_without_an_address_are_all_named(tmp_path: Path) -> None:
     with pytest.raises(SpecError) as caught:
-        hosts_of(LISTED, "all", "inv")
+        read_inventory("inv", "all")
     assert caught.value.code == "ansible-address-missing"
     assert "nowhere" in str(caught.value)
     assert "shardwright_address" in str(caught.value)
     with pytest.raises(SpecError) as unknown:
-        hosts_of(LISTED, "nobody", "inv")
+        read_inventory("inv", "nobody")
     assert unknown.value.code == "ansible-group-unknown"
     assert "caches" in str(unknown.value)
 
