@@ -17,6 +17,7 @@ from tests.kit.lab import Lab
 from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.guest_connections import GuestConnections
 from tests.kit.lab.network import network_of
+from tests.kit.local_shell import local_shell
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
@@ -28,7 +29,6 @@ from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.plan import Stage
 from shardwright.platforms.hosts.control.host_access import HostAccess
 from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.spec.model import HostSpec
@@ -61,7 +61,7 @@ class Patient(HostShell):
         lines = [line for line in script.splitlines() if line.startswith("  main) main ")]
         for line in lines:
             script = script.replace(line, "  main) together instances mounts processes; say end ;;")
-        return (super() if host.name == "h1" else HostShell(SshConnections()))._run(host, boot, script, 5 * seconds)
+        return (super() if host.name == "h1" else local_shell())._run(host, boot, script, 5 * seconds)
 
 
 @pytest.fixture

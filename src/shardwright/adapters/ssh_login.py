@@ -190,7 +190,7 @@ def _known_hosts(login: Login, directory: Path, *, accepts_new: bool) -> tuple[s
         return str(file), "yes"
     file = Path(login.known_hosts[0])
     if not accepts_new:
-        return str(file), "yes"
+        return str(file) if file.exists() else os.devnull, "yes"
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _FILES, file.open("ab+") as lines:
         lines.seek(max(0, lines.seek(0, os.SEEK_END) - 1))

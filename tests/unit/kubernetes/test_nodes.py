@@ -10,14 +10,13 @@ from typing import Any
 
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
+from tests.kit.local_shell import local_shell
 
 from shardwright.app.project.engine_image import build_image, node_image
 from shardwright.errors import ShardwrightError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bundle.archive import describe, read_manifest, write_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.kubernetes.control.make_directories import make_directories
 from shardwright.platforms.kubernetes.control.prepare_nodes import forecast_nodes, prepare_nodes
 from shardwright.platforms.kubernetes.nodes import NodeImage
@@ -112,7 +111,7 @@ def test_a_second_bundle_needs_another_architecture_the_same_version_and_a_shell
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give directories to user 999")
 def test_directories_are_created_once_and_old_data_goes_to_no_other_pod(tmp_path: Path) -> None:
     def make(path: Path, pod: str = "") -> tuple[str, ...]:
-        return make_directories({NODES[0]: [StaticVolume("v", NODES[0], str(path), pod)]}, HostShell(SshConnections()))
+        return make_directories({NODES[0]: [StaticVolume("v", NODES[0], str(path), pod)]}, local_shell())
 
     path = tmp_path / "volume"
     assert (make(path), make(path)) == ((f"n1: create the directory {path}",), ())
