@@ -5,6 +5,6 @@
 The other options of `shardwright backup` work, too: --data keep=7, --data signing_key=FILE.
 """
 
-from shardwright.frontends.pyinfra.backup import backup
+from shardwright.deploys import backup
 
 backup()

@@ -1,5 +1,5 @@
 """Say what differs from cluster.yml, changing nothing: pyinfra -y inventories/<env>/inventory.py deploy/drift.py"""
 
-from shardwright.frontends.pyinfra.drift import drift
+from shardwright.deploys import drift
 
 drift()

@@ -5,6 +5,6 @@
 drill: process, host or zone; drill_target: which one (chosen where it is not given).
 """
 
-from shardwright.frontends.pyinfra.drill import drill
+from shardwright.deploys import drill
 
 drill()

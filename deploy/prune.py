@@ -3,6 +3,6 @@
 The newest one that is not in use stays, for the way back; --data keep=0 removes it, too, --data keep=2 leaves two.
 """
 
-from shardwright.frontends.pyinfra.deploys import prune
+from shardwright.deploys import prune
 
 prune()

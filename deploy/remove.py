@@ -3,6 +3,6 @@
 Data stays unless it is asked for by the cluster's name: --data confirm_data=<name>
 """
 
-from shardwright.frontends.pyinfra.deploys import remove
+from shardwright.deploys import remove
 
 remove()

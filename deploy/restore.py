@@ -5,6 +5,6 @@
 If it is interrupted, run it again.
 """
 
-from shardwright.frontends.pyinfra.deploys import cluster
+from shardwright.deploys import restore
 
-cluster()
+restore()

@@ -1,5 +1,5 @@
 """Prove the cluster again, changing nothing: pyinfra -y inventories/<env>/inventory.py deploy/verify.py"""
 
-from shardwright.frontends.pyinfra.deploys import verify
+from shardwright.deploys import verify
 
 verify()

@@ -34,7 +34,7 @@ DOORS = {
     ],
     "pydantic_core": ["shardwright/spec/names.py", "shardwright/spec/security_schema.py"],
     "rich": ["shardwright/report/terminal.py", "shardwright/report/terminal_tables.py"],
-    "click": ["shardwright/frontends/cli/"],
+    "click": ["shardwright/frontends/cli/", "shardwright/frontends/pyinfra/command_line.py"],
     "patchelf": ["shardwright/platforms/hosts/bundle/"],
     "debian": ["shardwright/platforms/hosts/bundle/"],
 }

@@ -16,7 +16,7 @@ class Absent:
 sys.meta_path.insert(0, Absent())
 import shardwright
 
-NEED_PYINFRA = ("shardwright.hosts", "shardwright.inventory", "shardwright.facts", "shardwright.frontends.pyinfra")
+NEED_PYINFRA = tuple(f"shardwright.{name}" for name in ("hosts", "inventory", "facts", "deploys", "frontends.pyinfra"))
 NEED_PYINFRA += ("shardwright.adapters.ssh_login",)
 
 def walk(package):

@@ -12,6 +12,7 @@ from tests.kit.sentinels import Machine
 from tests.kit.servers import bundled_binary, delete_while_running
 from tests.kit.waiting import wait_for
 
+from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.run import Command
@@ -52,7 +53,7 @@ def test_sentinels_hand_over_to_a_replica_that_stays(tmp_path: Path) -> None:
         machine.at(ports[0]).set("greeting", "hello")
         for port in (ports[0], machine.sentinel_ports[0]):
             delete_while_running(tmp_path / str(port))
-        session = Session(machine.environment, HostsPlatform(), Command.REMOUNT)
+        session = Session(machine.environment, HostsPlatform(), Request(Command.REMOUNT))
         context, seats = ending.enter_context(session.context()), session.mode.servers.nodes
         with pytest.raises(PlanError, match="kills-primary"):
             session.mode.hand_over(context, seats, dry=False)

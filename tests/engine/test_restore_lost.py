@@ -16,11 +16,12 @@ from tests.kit.releases import releases
 from tests.kit.stale_readers import stale_readers
 from tests.kit.waiting import wait_for
 
-from shardwright.app.deploy import deploy
+from shardwright.app.deploy import APPLY
 from shardwright.app.environment import load
-from shardwright.app.platforms import open_platform
-from shardwright.app.restore.lost_shards import prepare
-from shardwright.app.session import Options, Session
+from shardwright.app.request import Request
+from shardwright.app.restore.keys import open_backup
+from shardwright.app.run import FrontEnd, open_session, run_stages
+from shardwright.backups.control.backup_directory import find_set
 from shardwright.backups.control.restore_keys import HiddenKeyWriter
 from shardwright.errors import ShardwrightError
 from shardwright.model.plan import Phase
@@ -58,11 +59,11 @@ def lose(site: Site, *slots: int) -> list[int]:
 def restore(site: Site, *allow: str, backups: bool = True, errors: Collection[str] = ()) -> set[str]:
     """Deploy with the backups, and find no errors but these. Returns the codes of the findings."""
     here, server = site.directory, site.made.servers[0].binary
-    environment, options = load(here / "cluster.yml"), Options(("loses-shard", *allow), reports=here, server=server)
-    if backups:
-        options = prepare(environment, here / "sets", options)
-    with open_platform(environment, lock=True, restart=False, say=print) as (there, platform):
-        report = deploy(Session(there, platform, Command.DEPLOY, options)).report
+    request = Request(Command.APPLY, allow=("loses-shard", *allow), restart=False, reports=here, server=server)
+    with open_session(load(here / "cluster.yml"), request, FrontEnd()) as session:
+        if backups:
+            session.lost_from = open_backup(find_set(here / "sets", session.environment.spec.name), request)
+        report = run_stages(session, APPLY).report
     assert (report.healthy, codes(report, "error")) == (not errors, {*errors}), report
     return {finding.code for finding in report.findings}
 

@@ -15,13 +15,13 @@ import pytest
 from click.testing import CliRunner
 from tests.kit import ports
 
-from shardwright.app.pyinfra_data_options import read_options
+from shardwright.app.request import parse_request
 from shardwright.app.run_options import CONSENTS, read_consents
-from shardwright.app.session import Options
 from shardwright.frontends.cli import main
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_apply
 from shardwright.model.plan import Hazard
+from shardwright.model.run import Command
 
 PROGRAMS = Path(sys.executable).parent
 IN_PROCESS = ("init", "plan", "render", "status", "verify")
@@ -121,7 +121,7 @@ def test_hints_lead_from_servers_that_do_not_run_to_the_deploy(me: Newcomer, lin
         line = advised(line, me.types(line))
         assert line.split()[1] == verb
     printed = me.types(f"{line} --dry")
-    assert "Detected changes" in printed
+    assert "forms the cluster" in printed
     assert "ERROR" not in printed
 
 
@@ -157,5 +157,5 @@ def test_the_option_of_the_hint_allows_what_was_refused(verb: str) -> None:
     if verb == "apply":
         allowed = read_consents(given["allow"])
     else:
-        allowed = read_options(Options(), dict(word.split("=") for word in given["data"])).allow
+        allowed = parse_request(Command.DEPLOY, dict(word.split("=") for word in given["data"])).allow
     assert missing_consent(hazards, allowed, "the plan") is None

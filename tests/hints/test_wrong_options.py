@@ -88,7 +88,9 @@ def test_a_ledger_in_another_directory_is_named(me: QuickProject) -> None:
 
 def assert_would_deploy(me: QuickProject, line: str) -> None:
     done = me.types(line)
-    assert (done.returncode, "Detected changes" in done.stdout, "ERROR" in done.stdout) == (0, True, False), done.stdout
+    assert (done.returncode, "forms the cluster" in done.stdout, "ERROR" in done.stdout) == (0, True, False), (
+        done.stdout
+    )
 
 
 @pytest.mark.long

@@ -195,7 +195,7 @@ def reads(server: redis.Redis, key: str) -> object:
         return None
 
 
-@pytest.mark.parametrize("moment", ["Install engine", "Write files", "Start services", "Form and"])
+@pytest.mark.parametrize("moment", ["Install engine", "Write files", "Start services", "Start services: done"])
 def test_killed_at_any_stage_and_run_again(local: Local, moment: str) -> None:
     """The lock of the killed run is free at once."""
     process = local.start()

@@ -7,7 +7,8 @@ import shutil
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -22,8 +23,9 @@ from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import load
-from shardwright.app.hosts import remount
-from shardwright.app.session import Options, Session
+from shardwright.app.request import Request
+from shardwright.app.run import FrontEnd, open_session, run_stages, stages_of
+from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.plan import Stage
@@ -85,15 +87,18 @@ def host(lab: Lab, nfs: NfsServer, tmp_path: Path) -> Iterator[Host]:
         print((guest.home / "jobs/log").read_text())
 
 
-def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
-    host: Host, nfs: NfsServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_replica_takes_over_and_then_the_export_is_mounted_again(host: Host, nfs: NfsServer, tmp_path: Path) -> None:
     environment = load(host.spec)
     access = HostAccess(environment.spec, environment.blueprints, Patient(host.guest))
-    monkeypatch.setattr(remount, "host_access", lambda _: nullcontext(access))
 
-    def session(*allow: str) -> Session:
-        return Session(environment, HostsPlatform(), Command.REMOUNT, Options(allow, reports=tmp_path / "reports"))
+    def session() -> Session:
+        return Session(environment, HostsPlatform(), Request(Command.REMOUNT))
+
+    def remount(*allow: str, dry: bool = False):
+        request = Request(Command.REMOUNT, dry, allow, tmp_path / "reports")
+        with open_session(environment, request, FrontEnd()) as opened:
+            opened.site.access, opened.platform = access, replace(opened.platform, lock=None, supervisor=None)
+            return run_stages(opened, stages_of(request))
 
     def clients() -> redis.RedisCluster:
         return redis.RedisCluster(nfs.address, 7002, socket_timeout=60, decode_responses=True)
@@ -103,7 +108,7 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
     clients().mset_nonatomic(KEYS)
     primary = redis.Redis(host.guest.address, 7001, socket_timeout=120)
     assert (primary.role()[0], primary.dbsize() > 0) == (b"master", True)
-    assert remount.preview_remount(session()) == ()
+    assert remount(dry=True).notes == ()
     nodes = nfs.directory / "h1/stale/7001/nodes.conf"  # a server exits if it can't save it, so gossip must be over
     wait_for(lambda: time.time() - nodes.stat().st_mtime > 20, "the primary has heard all news", 300)
 
@@ -119,15 +124,15 @@ def test_a_replica_takes_over_and_then_the_export_is_mounted_again(
         (found,) = (f for f in environment.mode.status(context).findings if f.code == "persistence-failing")
     assert (found.subject, "storage remount" in found.hint) == ("h1:7001", True)
 
-    planned = remount.preview_remount(session())
+    planned = remount(dry=True).notes
     assert planned[0].startswith("fail over from h1:7001 to h2:"), planned
     with pytest.raises(PlanError, match=r"adopts-mount.* has no data of h1:7001") as refused:
-        remount.remount(session())
+        remount()
     assert set(refused.value.changes or ()) == set(planned)
     assert clients().mget_nonatomic([*KEYS]) == [*KEYS.values()]
     host.guest.exec("echo again >/srv/data/written && ! pidof valkey-server && ls /etc/shardwright/stale/7001.expected")
     assert (nfs.directory / "h1/written").read_text() == "again\n"
-    assert remount.remount(session("adopts-mount")) == ("h1: give up the data of h1:7001",)
+    assert remount("adopts-mount").record.host_changes == (("h1", "give up the data of h1:7001"),)
     host.guest.exec("! ls /etc/shardwright/stale/7001.expected")
 
 

@@ -64,8 +64,8 @@ class Deployment(Environment):
         self.edit(step)
         with self.start("cluster", *ALLOWED) as run:
             assert run.stderr is not None
-            next(line for line in run.stderr if "operation: Form and verify" in line)
-            run.stderr.readline()
+            phases = (line for line in run.stderr if re.match(r"\[ *[\d.]+ s\] [a-z]", line))  # those of hosts: A-Z
+            next(line for line in phases if "password" not in line)
             run.kill()
 
     def servers(self) -> list[redis.Redis]:

@@ -117,9 +117,9 @@ class Result:
 
     @property
     def changed_nothing(self) -> bool:
-        """Whether pyinfra reports no change, and no step was done in the cluster."""
+        """Whether shardwright reports no change, and so does pyinfra's table, if that is shown."""
         rows = [line.split() for line in self.err.splitlines() if line.strip().startswith("Grand total")]
-        return bool(rows) and rows[0][3] == "-" and "nothing was changed" in self.out
+        return all(row[3] == "-" for row in rows) and "nothing was changed" in self.out
 
     @property
     def proved(self) -> bool:

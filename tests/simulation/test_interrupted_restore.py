@@ -10,6 +10,7 @@ from tests.kit.simulations import deploy, servers_for
 from tests.kit.specs import lab
 
 from shardwright.app.environment import Environment, topology_of
+from shardwright.app.request import Request
 from shardwright.app.restore.keys import plan_restore
 from shardwright.app.restore.rebuild import is_restored
 from shardwright.app.session import Session
@@ -25,7 +26,7 @@ KEYS = {"b": 3300, "c": 7365, "a": 15495}
 
 
 def test_it_was_complete_only_if_every_shard_has_keys_and_no_note_is_left() -> None:
-    session = Session(Environment(Path("cluster.yml"), lab()), HostsPlatform(), Command.DEPLOY)
+    session = Session(Environment(Path("cluster.yml"), lab()), HostsPlatform(), Request(Command.DEPLOY))
     cluster = servers_for(topology_of(lab()))
     _, transport = deploy(topology_of(lab()), cluster)
     complete = []

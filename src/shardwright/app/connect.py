@@ -71,6 +71,27 @@ def client_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
     )
 
 
+def client_addresses(environment: Environment) -> tuple[tuple[str, int], ...]:
+    """Return host and port of the servers that clients connect to first, from the spec alone.
+
+    If servers accept clients with and without TLS, these are the ports with TLS. Pods are reached by their Service.
+    """
+    spec = environment.spec
+    if spec.kubernetes is None:
+        endpoints = map(environment.addresses.endpoint, environment.mode.client_seats)
+        return tuple((at.host, at.port if spec.tls is None else at.peer_port) for at in endpoints)
+    processes = next(iter(environment.mode.processes.values()))
+    distance = next((process.ports["client"] for process in processes if process.name == "sentinel"), 0)
+    namespace = spec.kubernetes.namespace
+    return ((f"{spec.name}.{namespace}.svc" if namespace else spec.name, spec.kubernetes.port + distance),)
+
+
+def client_urls(environment: Environment) -> tuple[str, ...]:
+    """Return `client_addresses` as URLs, without a password."""
+    scheme = "redis" if environment.spec.tls is None else "rediss"
+    return tuple(f"{scheme}://{host_port(host, port)}" for host, port in client_addresses(environment))
+
+
 def _named(environment: Environment, seat: Seat) -> Endpoint:
     """The server's address; for pods with TLS, the name of its Service, which is in the certificate."""
     at, certificates = environment.addresses.endpoint(seat), environment.certificates

@@ -1,92 +1,94 @@
-"""The use case `deploy`: makes running servers match the spec, and verifies them. Also `apply` of the command line.
+"""The stages of a deploy, for both platforms and all front ends.
 
-Hosts come first: see `app.hosts.configure_host`. The checks before the first file is written are also here.
-`check_saved_plan` refuses a plan that no longer fits. `prepare_running_servers` checks that running servers accept the
-new settings and the new password.
+Each stage ends on all hosts before the next one starts. So no host is changed before all have passed their checks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 
-from shardwright.app.run_and_record import Done, carry_out
-from shardwright.app.session import Session
-from shardwright.errors import ShardwrightError
-from shardwright.model.plan import worded
-from shardwright.model.report import Finding
+from shardwright.app.session import Session, Stage
 from shardwright.model.seat import Seat
-from shardwright.modes.mode import RunResult
-from shardwright.modes.run_context import RunContext
 
 
-def deploy(session: Session) -> Done:
-    """Make the servers match the spec, and verify them.
+def read_saved_plan(session: Session) -> None:
+    """Read the reviewed plan, and refuse one that was made for another spec. Contacts nothing."""
+    if (path := session.request.plan) is not None:
+        from shardwright.app.plan_file import load_saved_plan  # most deploys don't need its imports
 
-    Raises:
-        ShardwrightError: the deploy failed. If the result is only unhealthy, the report says so.
-    """
-
-    def work(context: RunContext, told: Iterable[Finding]) -> RunResult:
-        if (source := session.options.lost_from) is not None:
-            from shardwright.app.restore.lost_shards import restore_lost  # most deploys don't need its imports
-
-            told = (*told, *restore_lost(session, context, source))
-            context = replace(context, allowed={*context.allowed} - {"loses-shard"})  # else it would be served empty
-        return session.mode.deploy(context, extra_findings=told, saved_plan=session.options.saved_plan)
-
-    return carry_out(session, work, first=lambda: _prepare_rewritten_servers(session))
+        session.saved_plan = load_saved_plan(path, session.environment)
 
 
-def _prepare_rewritten_servers(session: Session) -> None:
-    """Prepare running servers for the configuration that the platform itself is about to write."""
-    if running := tuple(session.platform.rewriting()):
-        servers = session.environment.servers
-        # Servers that cluster.yml no longer declares still hold data.
-        seats = tuple(dict.fromkeys((*servers.nodes, *servers.spares, *running)))
-        session.environment = replace(session.environment, seats=seats)
-        prepare_running_servers(session, running)
+def take_lock(session: Session) -> None:
+    """Keep other runs out until this one ends. What was seen before that may have changed since."""
+    session.found += session.resources.enter_context(session.locked())
+
+
+def inspect(session: Session) -> None:
+    """Look at all hosts or pods, and refuse what can't be deployed there."""
+    session.site.inspect(session)
 
 
 def check_saved_plan(session: Session) -> None:
-    """Refuse a saved plan that no longer fits; changes nothing.
-
-    Raises:
-        PlanError: ``stale-plan``.
-        ObservationError: a server gave no view.
-    """
-    if session.options.saved_plan is not None:
+    """Refuse a reviewed plan that no longer fits the servers."""
+    if session.saved_plan is not None:
+        session.find_servers()
         with session.context() as context:
-            session.mode.check_saved_plan(context, session.options.saved_plan)
+            session.mode.check_saved_plan(context, session.saved_plan)
 
 
-def prepare_running_servers(session: Session, running: Iterable[Seat]) -> tuple[str, ...]:
-    """Check the new settings of running servers, and make these servers accept the new password.
+def prepare_running_servers(session: Session) -> None:
+    """Judge the new settings against the running servers, and make these accept the new password.
 
-    This must happen before any file is written.
+    This must happen before any file is written: a server that restarts reads whatever its file says.
+    """
+    if running := session.site.rewriting(session):
+        admit(session, running)
 
-    Args:
-        session: the run's session. It records the steps, even if this fails.
-        running: servers that run, or may run.
 
-    Returns:
-        The steps that were done, in the words of plans.
+def admit(session: Session, running: tuple[Seat, ...]) -> None:
+    """Do `prepare_running_servers` for these servers. The session records the steps, even if this fails.
 
     Raises:
         ShardwrightError: a changed setting would harm data or clients and is not allowed; or a server accepts none of
             the passwords, or refused the change.
     """
-    seats = tuple(running)
-    with session.progress() as progress, session.context(progress) as context:
+    with session.context() as context:
         rotation = context.rotation
         assert rotation is not None
         session.admitting = rotation.done
-        try:
-            session.mode.refuse_harmful_settings(context, seats)
-            rotation.admit(seats, progress)
-            if context.tls is not None:
-                context.tls.forecast(seats)  # refuses settings that the servers do not know
-        except ShardwrightError as error:
-            session.count(error)
-            raise
-    return worded(session.admitting)
+        session.mode.refuse_harmful_settings(context, running)
+        rotation.admit(running, session.progress)
+        if context.tls is not None:
+            context.tls.forecast(running)  # refuses settings that the servers do not know
+
+
+def prepare(session: Session) -> None:
+    """Install the engine, write the configuration, and start the servers."""
+    session.site.prepare(session)
+
+
+def converge(session: Session) -> None:
+    """Make the servers match the spec, and verify them. If the result is only unhealthy, the report says so."""
+    session.find_servers()
+    with session.context() as context:
+        findings = session.findings()
+        if session.lost_from is not None:
+            from shardwright.app.restore.lost_shards import restore_lost  # most deploys don't need its imports
+
+            findings += restore_lost(session, context, session.lost_from)
+            context = replace(context, allowed={*context.allowed} - {"loses-shard"})  # else it would be served empty
+        session.proof = session.mode.deploy(context, extra_findings=findings, saved_plan=session.saved_plan)
+
+
+def finish(session: Session) -> None:
+    """Do what had to wait for the proof, such as deleting emptied pods. Nothing is done without one."""
+    assert session.proof is not None
+    if session.proof.report.healthy:
+        session.site.finish(session)
+
+
+INSTALL_AND_PROVE: tuple[Stage, ...] = (inspect, check_saved_plan, prepare_running_servers, prepare, converge, finish)
+DEPLOY: tuple[Stage, ...] = (read_saved_plan, take_lock, *INSTALL_AND_PROVE)
+APPLY: tuple[Stage, ...] = (read_saved_plan, take_lock, converge)
+"""A deploy to servers that run. It changes no files or packages."""

@@ -1,29 +1,58 @@
-"""The use case `drill`: in staging, breaks a primary, a host or a zone, and reports what clients noticed."""
+"""The stage of `drill`: in staging, breaks a primary, a host or a zone, and reports what clients noticed."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from shardwright.adapters.background_load import ThreadedLoad
-from shardwright.app.run_and_record import Done, carry_out
 from shardwright.app.session import Session
-from shardwright.model.drill import DrillKind
+from shardwright.model.drill import DrillTarget
 from shardwright.modes.mode import DrillOrder
+from shardwright.ports import Fault
 
 INTERVAL = 0.01
 """Seconds between two writes of one writer."""
 
 
-def drill(session: Session, kind: DrillKind, target: str) -> Done:
-    """Verify, break, repair, and verify again.
+def announce(session: Session) -> None:
+    """Say what the drill would break."""
+    request = session.request
+    verb = "delete pods by force:" if session.environment.spec.kubernetes is not None else "break"
+    session.notes.append(f"would {verb} the {request.drill} {request.drill_target or 'with the most primaries'}")
+    session.pending = True
 
-    Args:
-        session: the run's session. Its platform must be able to break hosts.
-        kind: kind of fault.
-        target: what to break; empty: shardwright chooses.
+
+def drill(session: Session) -> None:
+    """Verify, break, repair, and verify again.
 
     Raises:
         PlanError: the deployment is not healthy, or there is no such target. Nothing was broken.
         ApplyError: the fault could not be caused, or not be repaired.
     """
-    load = ThreadedLoad(INTERVAL)
-    order = DrillOrder(kind, target, session.platform.fault, load, session.transport, INTERVAL, session.run_id)
-    return carry_out(session, lambda context, told: session.mode.drill(context, order, extra_findings=told))
+
+    def fault(target: DrillTarget, seconds: float) -> Fault:
+        return _UndoableFault(session, session.platform.fault(target, seconds))
+
+    request, load = session.request, ThreadedLoad(INTERVAL)
+    order = DrillOrder(request.drill, request.drill_target, fault, load, session.transport, INTERVAL, session.run_id)
+    session.find_servers()
+    with session.context() as context:
+        session.proof = session.mode.drill(context, order, extra_findings=session.findings())
+
+
+@dataclass(frozen=True, slots=True)
+class _UndoableFault:
+    """`ports.Fault` that the front end can repair if a signal ends the run."""
+
+    session: Session
+    fault: Fault
+
+    def strike(self) -> None:
+        """See `ports.Fault.strike`."""
+        self.session.undo = self.lift
+        self.fault.strike()
+
+    def lift(self) -> None:
+        """See `ports.Fault.lift`."""
+        self.fault.lift()
+        self.session.undo = None

@@ -1,18 +1,21 @@
-"""The use cases `plan` and `preview`: show what a deploy would do, and its cost. Change nothing, leave no record."""
+"""The preview of a deploy: what it would do, what that costs, and what it would refuse. Changes nothing."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from shardwright.app.deploy import check_saved_plan
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError, ServersSilent, ShardwrightError, merged
+from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast, Placement
+from shardwright.model.run import Command
 from shardwright.modes.mode import PlanPreview
 
-APPLY_WORKS = frozenset({"port-taken", "distribution-service-running", "hazard-not-allowed", "sudo-refused"})
-"""Errors that stop a deploy, but not a plan for the servers. After `adopt`, for example, somebody else runs the servers
-that answer. A hazard can still be allowed. The servers themselves need no sudo."""
+ADOPTED = frozenset({"port-taken", "distribution-service-running"})
+"""Refusals of hosts on which somebody else runs the servers. If these answer, `plan` is meant for `apply`."""
+_NOT_STARTED = ("nodes-silent", "pods-missing")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,8 +26,9 @@ class Preview:
         placement: where `cluster.yml` places the servers.
         places: the changes on each host, or in Kubernetes; empty if the run does not look there.
         servers: the plan for the servers; None if they do not run yet, or if `error` says why there is no plan.
-        error: why the deploy would stop early; None if nothing is known to stop it.
+        error: why the deploy would stop; None if nothing is known to stop it.
         silent: how many servers do not answer while others do; 0 if all answer, or none.
+        restores: whether a restore comes first. The plan for the servers is not known before that.
     """
 
     placement: Placement
@@ -32,37 +36,109 @@ class Preview:
     servers: PlanPreview | None = None
     error: ShardwrightError | None = None
     silent: int = 0
+    restores: bool = False
+
+    @property
+    def changes(self) -> bool:
+        """Whether the deploy would change anything."""
+        steps = self.servers is None or not self.servers.made.empty
+        return steps or any(place.changes for place in self.places)
 
 
-def plan(session: Session) -> PlanPreview:
-    """Return the plan, its cost, and what it was made from.
+def preview(session: Session) -> None:
+    """Find out what the deploy would do, and the first error that would end it. The session keeps both."""
+    places = session.site.forecast(session) if session.installed is not None else ()
+    seen = session.preview = Preview(session.mode.placement, places)
+    refusals = [error for place in places for error in place.errors]
+    try:
+        seen = replace(seen, servers=plan(session, restarts=not refusals and session.request.out is None))
+        refusal = _refusal_of_plan(session, seen)
+    except ShardwrightError as error:
+        if isinstance(error, ServersSilent) and error.silent < error.asked:
+            seen = replace(seen, silent=error.silent)
+        refusal = _refusal_of_settings(session) if awaits_servers(session, error) and not refusals else error
+    if session.request.command is Command.PLAN and seen.servers is not None:
+        refusals = [error for error in refusals if error.code not in ADOPTED]
+    if refusals:  # the run meets these first
+        refusal = merged(refusals, subject="checks")
+        if seen.servers is not None and session.request.command is Command.PLAN:
+            only = f"shardwright plan {session.environment.place} --servers-only"
+            refusal.context["to plan for apply, which needs no login on the hosts"] = only
+    if refusal is not None:
+        refusal.reword(session.worded)
+    session.preview = replace(seen, error=refusal)
+
+
+def preview_places(session: Session) -> bool:
+    """Like `preview`, but only for the hosts or pods. Returns whether nothing is refused there."""
+    places = session.site.forecast(session)
+    refusals = [error for place in places for error in place.errors]
+    refusal = merged(refusals, subject="checks") if refusals else None
+    if refusal is not None:
+        refusal.reword(session.worded)
+    session.preview = Preview(session.mode.placement, places, error=refusal, restores=True)
+    return refusal is None
+
+
+def awaits_servers(session: Session, error: ShardwrightError) -> bool:
+    """Whether the error only says that servers don't run which the previewed deploy would start."""
+    assert session.preview is not None
+    return error.code in _NOT_STARTED and any(place.changes for place in session.preview.places)
+
+
+def plan(session: Session, *, restarts: bool = True) -> PlanPreview:
+    """Return the plan for the servers, its cost, and what it was made from.
+
+    Without `restarts`, the hosts are not asked which servers need one.
 
     Raises:
         ObservationError: a server gave no view.
         PlanError: there is no safe plan.
     """
+    session.find_servers()
     with session.context() as context:
-        session.find_servers(context.progress)
-        return session.mode.preview_plan(context)
+        return session.mode.preview_plan(context if restarts else replace(context, supervisor=None))
 
 
-def servers_not_running() -> ObservationError:
-    """Return the error for a command that needs a plan for the servers, while no server runs yet."""
-    hint = f"shardwright deploy {ENVIRONMENT}  starts them; --out needs running servers"
-    return ObservationError("servers-not-running", "no server runs yet, so there is no plan to save", hint=hint)
-
-
-def preview(session: Session) -> Preview:
-    """Return the plan, and the changes on hosts. Before the first deploy, no server answers, and there is no plan."""
-    placement, places = session.mode.placement, tuple(session.platform.forecast())
-    if refusals := [e for place in places for e in place.refusals if e.code not in APPLY_WORKS]:
-        return Preview(placement, places, error=merged(refusals, subject="checks"))
+def _refusal_of_plan(session: Session, seen: Preview) -> ShardwrightError | None:
+    assert seen.servers is not None
     try:
-        return Preview(placement, places, plan(session))
-    except ObservationError as error:
-        silent = error.silent if isinstance(error, ServersSilent) and error.silent < error.asked else 0
-        errors = [e for place in places for e in (*place.refusals, *([place.unseen] if place.unseen else ()))]
-        if errors:  # these explain why servers are silent, as far as that is known
-            return Preview(placement, places, error=merged(errors, subject="checks"), silent=silent)
-        awaited = error.code in ("nodes-silent", "pods-missing") and any(place.changes for place in places)
-        return Preview(placement, places, error=None if awaited else error, silent=silent)
+        check_saved_plan(session)
+    except ShardwrightError as error:
+        return error
+    return missing_consent(seen.servers.made.hazards, session.request.allow, "the plan")
+
+
+def _refusal_of_settings(session: Session) -> ShardwrightError | None:
+    """What the servers that run already would refuse, while there is no plan because others don't run yet."""
+    try:
+        check_saved_plan(session)
+        if running := session.site.rewriting(session):
+            with session.context() as context:
+                session.mode.refuse_harmful_settings(context, running)
+    except ShardwrightError as error:
+        return error
+    return None
+
+
+def save_plan(session: Session) -> None:
+    """Write the plan to the file that the request names, unless the preview has found a refusal.
+
+    The file lists only the restarts that the servers' own answers call for. A run with it makes no others.
+
+    Raises:
+        ApplyError: ``plan-not-writable``.
+    """
+    from shardwright.app.plan_file import write_plan
+
+    path, seen = session.request.out, session.preview
+    assert seen is not None
+    if path is None or seen.error is not None:
+        return
+    if (servers := seen.servers) is None:
+        hint = f"shardwright deploy {ENVIRONMENT}  starts them; --out needs running servers"
+        error = ObservationError("servers-not-running", "no server runs yet, so there is no plan to save", hint=hint)
+        error.reword(session.worded)
+        session.preview = replace(seen, error=error)
+        return
+    write_plan(path, session.environment, servers.made, servers.price, servers.basis)

@@ -1,13 +1,12 @@
-"""Reads the options of a run from text: what the user asks in addition to the spec. Pure; knows no command line."""
+"""Reads single values of options from text: consents, switches, sizes. Pure; `request` has the options themselves."""
 
 from __future__ import annotations
 
 import difflib
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 
 from shardwright.engines.values import bytes_of
-from shardwright.errors import PlanError, Problem, SpecError
-from shardwright.model.drill import DrillKind
+from shardwright.errors import Problem, SpecError
 
 CONSENTS = frozenset(
     {
@@ -127,23 +126,3 @@ def read_seconds(name: str, value: object) -> int:
         wanted = "a whole number of seconds, 0 or more"
         raise SpecError([Problem("seconds-unreadable", "", repr(text[:60]), wanted)], file=name)
     return int(text)
-
-
-def read_drill_kind(cluster: str, given: Mapping[str, object]) -> DrillKind:
-    """Return what a drill breaks. The user must confirm the drill with the cluster's name.
-
-    Raises:
-        PlanError: ``drill-unconfirmed``, ``drill-kind-unknown``.
-    """
-    consent, kind = given.get("confirm_drill"), str(given.get("drill", DrillKind.PROCESS))
-    if str(consent or "") != cluster:
-        found = "without a consent" if consent is None else f"confirm_drill is {str(consent)!r}"
-        raise PlanError(
-            "drill-unconfirmed",
-            f"a drill breaks {cluster} on purpose: {found}",
-            hint=f"drills disrupt clients, so use staging; to confirm: --data confirm_drill={cluster}",
-        )
-    if kind not in [k.value for k in DrillKind]:
-        kinds = ", ".join(DrillKind)
-        raise PlanError("drill-kind-unknown", f"drill is {kind!r}", hint=f"one of: {kinds}")
-    return DrillKind(kind)

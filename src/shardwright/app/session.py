@@ -1,7 +1,4 @@
-"""`Session`: creates everything that one run works with, and writes its record. Every use case takes one.
-
-A front end provides the environment, the platform (how hosts and servers are reached), and the options.
-"""
+"""`Session`: everything that one run works with, what its stages hand to each other, and its record."""
 
 from __future__ import annotations
 
@@ -9,11 +6,10 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from shardwright.adapters import run_metadata
@@ -21,15 +17,16 @@ from shardwright.adapters.bounded_stream import Connect
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.tls_stream import TlsConnector
-from shardwright.app import run_outcome
 from shardwright.app.environment import Environment
-from shardwright.errors import ShardwrightError
+from shardwright.app.request import Request
+from shardwright.app.site import Site
+from shardwright.errors import PlanError, ShardwrightError, SpecError
 from shardwright.model.login import Login
 from shardwright.model.option_words import Wording, for_environment
 from shardwright.model.plan import Phase, worded
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding, Report
-from shardwright.model.run import Command, RunRecord, Verdict
+from shardwright.model.run import RunRecord, Verdict
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
@@ -42,6 +39,8 @@ from shardwright.report import files as report_files
 from shardwright.report import ledger
 
 if TYPE_CHECKING:
+    from shardwright.app.plan import Preview
+    from shardwright.app.restore.rebuild import Rebuild
     from shardwright.backups.control.set_reader import SetReader
     from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
     from shardwright.modes.security.control.tls_change import TlsChange
@@ -49,47 +48,9 @@ if TYPE_CHECKING:
 CONNECT_SECONDS = 15.0
 
 
-@dataclass(frozen=True, slots=True)
-class Options:
-    """The options of a run, in addition to the spec.
-
-    Attributes:
-        allow: names of allowed hazards.
-        restart: whether servers may be restarted if that is needed and safe.
-        bytes_per_second: limit for the data that slot moves, backups and restores send; None: no limit.
-        even_primaries: whether to spread primaries evenly.
-        primary: the server that must be the primary after the run; empty: any server.
-        saved_plan: a saved plan that this run carries out.
-        reports: directory of the records, on the control machine.
-        identity: the private key that decrypts backups.
-        signers: the keys that are trusted to sign backups; None: backups need no signature.
-        lost_from: the backup from which a deploy restores lost shards; None: it restores none.
-        server: the program on this machine that reads snapshots; None: the bundled engine.
-    """
-
-    allow: tuple[str, ...] = ()
-    restart: bool = True
-    bytes_per_second: float | None = None
-    even_primaries: bool = False
-    primary: str = ""
-    saved_plan: SavedPlan | None = None
-    reports: Path = Path("reports")
-    identity: Path | None = None
-    signers: Path | None = None
-    lost_from: SetReader | None = None
-    server: Path | None = None
-
-
-Progresses = Callable[[], AbstractContextManager[Progress]]
-"""Provides the receiver of progress events."""
-
-
-def _to_stderr(text: str) -> None:
+def warn_on_stderr(text: str) -> None:
+    """Print a warning."""
     print(f"warning: {text}", file=sys.stderr, flush=True)
-
-
-def _nobody() -> AbstractContextManager[Progress]:
-    return nullcontext(no_progress)
 
 
 @dataclass
@@ -99,60 +60,98 @@ class Session:
     Attributes:
         environment: the environment that the run works on.
         platform: how hosts and servers are reached, and what is known about the hosts.
-        command: the command that the user gave.
-        options: the options that the user gave.
-        progress: returns a context manager, which provides the receiver of progress events.
-        started: when the run started, in seconds since 1970.
-        run_id: the run's ID, also in its record.
-        admitted: steps that were done before this session, in the words of plans: password steps, or a restore.
-        found: findings from before this session, for its report.
-        admitting: password phases that this run does before files are written.
-        steps: what the run does to the servers after that.
-        last_record: the record that was written last; None if there is none yet.
+        request: the verb and the options that the user gave.
+        progress: receives progress events.
         warn: called with warnings that are not part of the result.
         wording: replaces options in the text of errors by those of the front end.
-        require_lock: fails if the run has lost its lock. A front end that takes the lock itself sets it.
+        records: whether the run writes reports.
+        installed: see `site`; None if the run only talks to the servers.
+        require_lock: fails if the run has lost its lock.
+        resources: what is held until the last stage has ended, such as the lock.
+        undo: repairs what a drill has broken; call it before the process ends. None if nothing is broken.
+        started: when the run started, in seconds since 1970.
+        run_id: the run's ID, also in its record.
+        saved_plan: the reviewed plan that this run carries out.
+        rebuild: the restore that comes before this deploy.
+        lost_from: the backup from which this deploy restores lost shards.
+        found: findings of earlier stages, for the report.
+        admitted: steps of earlier stages, in the words of plans: those of a restore, or of another Ansible task.
+        admitting: password phases that this run does before files are written.
+        steps: what the run does to the servers after that.
+        proof: the result of the verification, once there is one.
+        preview: what a deploy would do, once a dry run has found that out.
+        pending: whether another dry run has found something to change.
+        notes: lines for the user.
+        last_record: the record that was written last; None if there is none yet.
     """
 
     environment: Environment
     platform: Platform
-    command: Command
-    options: Options = field(default_factory=Options)
-    progress: Progresses = _nobody
+    request: Request
+    progress: Progress = no_progress
+    warn: Callable[[str], object] = warn_on_stderr
+    wording: Wording = str
+    records: bool = True
+    installed: Site | None = None
+    require_lock: RequireLock = no_lock
+    resources: ExitStack = field(default_factory=ExitStack)
+    undo: Callable[[], None] | None = None
     started: float = field(default_factory=time.time)
     run_id: str = ""
-    admitted: tuple[str, ...] = ()
+    saved_plan: SavedPlan | None = None
+    rebuild: Rebuild | None = None
+    lost_from: SetReader | None = None
     found: tuple[Finding, ...] = ()
+    admitted: tuple[str, ...] = ()
     admitting: list[Phase] = field(default_factory=list)
     steps: PhaseRecord = field(default_factory=PhaseRecord)
+    proof: RunResult | None = None
+    preview: Preview | None = None
+    pending: bool = False
+    notes: list[str] = field(default_factory=list)
     last_record: RunRecord | None = None
-    warn: Callable[[str], object] = _to_stderr
-    wording: Wording = str
-    require_lock: RequireLock = no_lock
     _failure: ShardwrightError | None = None
 
     def __post_init__(self) -> None:
         """Give the run its id."""
         self.run_id = self.run_id or run_metadata.run_id(datetime.fromtimestamp(self.started, UTC))
 
-    def find_servers(self, progress: Progress) -> None:
+    @property
+    def site(self) -> Site:
+        """The hosts or pods that the run installs on. Only for a run that has them."""
+        assert self.installed is not None, f"{self.request.command} only talks to the servers"
+        return self.installed
+
+    def use(self, environment: Environment, platform: Platform) -> None:
+        """Continue with another environment for the same places."""
+        self.environment, self.platform = environment, platform
+        vars(self).pop("tls", None)
+
+    def close_steps(self) -> None:
+        """Keep the steps so far for the record only. A later deploy in this session starts without them."""
+        self.admitted += self.steps.words
+        self.steps = PhaseRecord()
+
+    def find_servers(self) -> None:
         """Ask the platform for the servers' seats, if `cluster.yml` does not declare them.
 
-        A platform that starts servers itself does so here.
-
         Raises:
-            ShardwrightError: the platform can't look, or its servers do not start.
+            ShardwrightError: the platform can't look, or has no servers.
         """
-        seats = self.platform.seats(progress)
+        seats = self.platform.seats()
         if seats is not None:
             self.environment = replace(self.environment, seats=tuple(seats))
+
+    def findings(self) -> tuple[Finding, ...]:
+        """What is known apart from the servers' answers, for the report."""
+        return (*self.found, *self.platform.findings())
 
     @property
     def mode(self) -> Mode:
         """The deployment that the spec describes, with the options of this run."""
         mode = self.environment.mode
-        mode = mode.with_even_primaries() if self.options.even_primaries else mode
-        return mode.with_primary(self.options.primary) if self.options.primary else mode
+        mode = mode.with_even_primaries() if self.request.rebalance_primaries else mode
+        return mode.with_primary(self.request.primary) if self.request.primary else mode
 
     @cached_property
     def tls(self) -> TlsConnector | None:
@@ -215,7 +214,7 @@ class Session:
             main.close()
 
     @contextmanager
-    def context(self, progress: Progress = no_progress) -> Iterator[RunContext]:
+    def context(self) -> Iterator[RunContext]:
         """Provide the `RunContext` that the methods of a mode work with."""
         with self.rotation() as rotation:
             yield RunContext(
@@ -223,14 +222,14 @@ class Session:
                 RealClock(),
                 self.platform.prober,
                 self.environment.spec.security,
-                self.options.allow,
-                progress,
+                self.request.allow,
+                self.progress,
                 self.platform.supervisor,
-                self.options.restart,
+                self.request.restart,
                 rotation,
                 self._renewal(rotation.main),
                 self._tls_change(rotation.main),
-                self.options.bytes_per_second,
+                self.request.bandwidth,
                 record=self.steps,
                 require_lock=self.require_lock,
                 left_out=self.platform.left_out,
@@ -279,12 +278,15 @@ class Session:
 
     def count(self, error: ShardwrightError) -> None:
         """Complete an error that ends the run: reword it for the user, and add the changes before it, if known."""
-        error.reword(self.wording)
-        error.reword(for_environment(self.environment.place))
+        error.reword(self.worded)
         error.done = self.steps.words
         places = (f"{place}: {text}" for place, text in self.platform.changes())
         counted = (*places, *self.admitted, *worded(self.admitting), *error.done)
         error.changes = counted if counted or not self.platform.unsure else None
+
+    def worded(self, text: str) -> str:
+        """Return the text with the options of this front end, and with this environment in its commands."""
+        return for_environment(self.environment.place)(self.wording(text))
 
     def told(self, report: Report) -> Report:
         """Return the report, with this environment in the commands of its hints."""
@@ -303,9 +305,9 @@ class Session:
         if isinstance(ended, ShardwrightError):
             self.count(ended)
         report = self.told(ended.report) if ended is not None and not isinstance(ended, ShardwrightError) else None
-        record = run_outcome.finish_record(self._done(report), ended)
-        report_files.write_reports(self.options.reports, report, record)
-        if note := ledger.append(self.options.reports, record):
+        record = _with_ending(self._done(report), ended)
+        report_files.write_reports(self.request.reports, report, record)
+        if note := ledger.append(self.request.reports, record):
             self.warn(note)
         self.last_record = record
         return record
@@ -316,7 +318,7 @@ class Session:
         return RunRecord(
             run_id=self.run_id,
             cluster=self.environment.spec.name,
-            command=self.command,
+            command=self.request.command,
             started=run_metadata.started(datetime.fromtimestamp(self.started, UTC)),
             seconds=round(time.time() - self.started, 1),
             actor=run_metadata.actor(),
@@ -338,7 +340,33 @@ class Session:
         if error is self._failure:
             return
         self._failure = error
+        if not self.records:
+            self.count(error)
+            return
         try:
             self.record(error)
         except ShardwrightError as unwritable:
             error.context["record"] = f"not written: {unwritable.message}"
+
+
+Stage = Callable[[Session], None]
+"""One part of a run. It raises `ShardwrightError` to end the run."""
+
+
+def _with_ending(record: RunRecord, ended: RunResult | ShardwrightError | None) -> RunRecord:
+    """Add to a record how its run ended, and the steps until then."""
+    if ended is None:
+        return record
+    if isinstance(ended, ShardwrightError):
+        untouched = isinstance(ended, SpecError | PlanError) and ended.changes == ()
+        return replace(
+            record,
+            verdict=Verdict.REFUSED if untouched else Verdict.FAILED,
+            exit_code=ended.exit_code,
+            error_code=ended.code,
+            error=str(ended),
+            steps=(*record.steps, *ended.done),
+        )
+    verdict, exit_code = (Verdict.PROVED, 0) if ended.report.healthy else (Verdict.NOT_PROVED, 1)
+    steps = (*record.steps, *ended.steps)
+    return replace(record, verdict=verdict, exit_code=exit_code, plan_fingerprint=ended.fingerprint, steps=steps)

@@ -1,17 +1,15 @@
-"""The use case `verify`: checks the deployment. Changes nothing but canary keys."""
+"""The stages of `verify` and `drift`. The first changes nothing but canary keys, the second nothing at all."""
 
 from __future__ import annotations
 
-from shardwright.app.run_and_record import Done, carry_out
 from shardwright.app.session import Session
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wire import Silence
-from shardwright.modes.mode import RunResult
 from shardwright.modes.run_context import RunContext
 from shardwright.server.commands import RESTORING
 
 
-def verify(session: Session) -> Done:
+def verify(session: Session) -> None:
     """Check the deployment from every server's own view, and the age of scheduled backups.
 
     Raises:
@@ -22,11 +20,21 @@ def verify(session: Session) -> Done:
         from shardwright.app.backup.recovery import recovery_findings  # rarely needed
 
         session.found += recovery_findings(spec.name, spec.backup)
+    session.find_servers()
+    with session.context() as context:
+        findings = (*session.findings(), *_half_restored(session, context))
+        session.proof = session.mode.verify(context, extra_findings=findings)
 
-    def work(context: RunContext, told: tuple[Finding, ...]) -> RunResult:
-        return session.mode.verify(context, extra_findings=(*told, *_half_restored(session, context)))
 
-    return carry_out(session, work)
+def drift(session: Session) -> None:
+    """Compare the servers with the spec, and also the hosts if the run has looked at them.
+
+    Raises:
+        ShardwrightError: they could not be looked at. Differences are in the report.
+    """
+    session.find_servers()
+    with session.context() as context:
+        session.proof = session.mode.drift(context, hosts=session.platform.drift())
 
 
 def _half_restored(session: Session, context: RunContext) -> tuple[Finding, ...]:

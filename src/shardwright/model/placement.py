@@ -53,6 +53,11 @@ class PlaceForecast:
     warnings: tuple[str, ...] = ()
 
     @property
+    def errors(self) -> tuple[ShardwrightError, ...]:
+        """All errors that would end a deploy at this place."""
+        return (*self.refusals, self.unseen) if self.unseen is not None else self.refusals
+
+    @property
     def settled(self) -> bool:
         """Whether the place was checked and a deploy would change nothing there."""
         return not (self.changes or self.refusals or self.unseen)

@@ -26,6 +26,8 @@ class Command(StrEnum):
     RESTORE = "restore"
     REMOUNT = "remount"
     BACKUP_DRILL = "backup-drill"
+    PYINFRA = "pyinfra"
+    """pyinfra has ended before it read a deploy script, so no verb is known."""
 
 
 class Verdict(StrEnum):

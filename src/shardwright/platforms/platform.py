@@ -10,8 +10,6 @@ from typing import Protocol
 
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.model.drill import DrillTarget
-from shardwright.model.placement import PlaceForecast
-from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.ports import BusProber, Fault, Lock, Supervisor
@@ -45,30 +43,11 @@ class Platform(Protocol):
     def writes_files(self) -> bool:
         """Whether the run updates the files of all servers."""
 
-    def forecast(self) -> Iterable[PlaceForecast]:
-        """What a deploy would change at each place; empty if the run doesn't look at the places. Changes nothing."""
-
-    def rewriting(self) -> Iterable[Seat]:
-        """Running servers whose configuration `seats` will rewrite; empty if a front end writes the files.
+    def seats(self) -> Iterable[Seat] | None:
+        """The seats of the servers; None if `cluster.yml` declares them.
 
         Raises:
-            ShardwrightError: the servers can't be inspected.
-        """
-
-    def seats(self, progress: Progress) -> Iterable[Seat] | None:
-        """The seats of the servers; None if `cluster.yml` declares them. Called after the run has taken its lock.
-
-        If the run may start servers and the platform does that itself, it starts them here.
-
-        Raises:
-            ShardwrightError: the servers can't be inspected, or don't start.
-        """
-
-    def settle(self, report: Report) -> None:
-        """Remove what the deployment no longer needs. Called after the cluster was verified; `report` has the result.
-
-        Raises:
-            ShardwrightError: something could not be removed.
+            ShardwrightError: the servers can't be inspected, or there are none.
         """
 
     def findings(self) -> Iterable[Finding]:

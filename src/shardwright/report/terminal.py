@@ -10,7 +10,8 @@ import io
 import json
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from typing import TextIO
 
 from rich.console import Console
@@ -32,27 +33,55 @@ from shardwright.report.text import (
 )
 
 _STYLES = {Severity.ERROR: "bold red", Severity.WARNING: "yellow", Severity.INFO: "blue", Severity.OK: "green"}
+BRIEF_ROWS = 6
+BRIEF_REPEATS = 2
 _GOOD = (Verdict.PROVED, Verdict.DONE)
 
 
-def report_table(report: Report | None, run: RunRecord, console: Console) -> None:
-    """Prints the table of shards, the findings that are not OK, warnings and error of the run, and last the verdict."""
+def report_table(
+    report: Report | None, run: RunRecord, console: Console, *, advice: Iterable[str] = (), brief: bool = False
+) -> None:
+    """Prints the table of shards, the findings that are not OK, warnings and error of the run, and last the verdict.
+
+    Args:
+        report: the findings; None if the run has verified nothing.
+        run: its record.
+        console: where to print.
+        advice: lines that come before the verdict.
+        brief: whether the text must fit a screen, however large the cluster is. The report files have the rest.
+    """
     compared = report is not None and report.drift is not None
+    rows = sum(max(1, len(shard.replicas)) for shard in report.shards) if report is not None else 0
     if report is not None and report.drift:
         print_drift(report.drift, console)
-    elif report is not None and report.shards and not compared:
+    elif report is not None and rows and not compared and not (brief and rows > BRIEF_ROWS):
         print_shards(report.shards, console, slots=bool(report.slots_wanted))
-    for severity in GRAVEST_FIRST[1:-1] if compared else GRAVEST_FIRST[:-1]:
-        for finding in of_severity(report, severity) if report else ():
-            _print(console, _finding(finding))
+    severities = GRAVEST_FIRST[1:-1] if compared else GRAVEST_FIRST[:-1]
+    findings = [finding for severity in severities for finding in of_severity(report, severity)] if report else []
+    for finding in _one_of_each_code(findings) if brief else findings:
+        _print(console, _finding(finding))
     for warning in other_warnings(report, run):
         _print(console, Text.assemble(("warning  ", _STYLES[Severity.WARNING]), printable(warning)))
     if run.error:
         _print(console, Text.assemble(("error    ", _STYLES[Severity.ERROR]), printable(run.error.strip())))
+    for line in advice:
+        _print(console, Text(printable(line)))
     if run.verdict is not Verdict.DONE:
         _print(console, Text(changes_line(run)))
     good = shown_verdict(report, run) in _GOOD
     _print(console, Text(printable(verdict_line(report, run)), style="bold green" if good else "bold red"))
+
+
+def _one_of_each_code(findings: Iterable[Finding]) -> Iterator[Finding]:
+    """The findings; but of a code that has many, only the first, with their number."""
+    by_code: dict[str, list[Finding]] = {}
+    for finding in findings:
+        by_code.setdefault(finding.code, []).append(finding)
+    for first, *others in by_code.values():
+        if len(others) < BRIEF_REPEATS:
+            yield from (first, *others)
+        else:
+            yield replace(first, message=f"{first.message} (and {len(others)} more of this kind: see the report)")
 
 
 def console_on(stream: TextIO) -> Console:

@@ -8,7 +8,7 @@ import pytest
 
 from shardwright.app.plan import Preview
 from shardwright.errors import ObservationError
-from shardwright.frontends.cli.plan_output import preview_json, preview_text
+from shardwright.frontends.preview_text import preview_json, preview_text
 from shardwright.model.placement import PlacedServer, PlaceForecast, Placement
 from shardwright.model.plan import Plan
 from shardwright.model.price import Price

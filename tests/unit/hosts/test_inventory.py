@@ -61,7 +61,7 @@ def test_a_key_that_is_not_there_ends_the_run_before_any_host_is_contacted(tmp_p
 
 
 @pytest.mark.parametrize(
-    ("script", "code", "exit_code"), [("cluster", "kubeconfig-missing", 3), ("remove", "hosts-only", 4)]
+    ("script", "code", "exit_code"), [("cluster", "kubeconfig-missing", 3), ("prune", "hosts-only", 4)]
 )
 def test_pods_that_nobody_can_log_in_to_are_an_error_and_no_traceback(
     tmp_path: Path, script: str, code: str, exit_code: int

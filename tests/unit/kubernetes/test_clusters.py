@@ -17,12 +17,14 @@ from tests.kit.kubernetes.api_server import ApiServer, api_server
 from tests.kit.pod_specs import SPEC
 
 from shardwright.app.environment import Environment
-from shardwright.app.remove_pods import remove
+from shardwright.app.request import Request
+from shardwright.app.run import FrontEnd, run
 from shardwright.errors import ShardwrightError, SpecError
 from shardwright.frontends.cli import main
 from shardwright.model.certificates import Certificates
 from shardwright.model.progress import no_progress
 from shardwright.model.report import Finding, Report, Severity
+from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca
 from shardwright.platforms.kubernetes.control.label_nodes import label_nodes, node_labels
@@ -65,9 +67,9 @@ def test_a_cluster_that_serves_is_removed_only_with_consent(tmp_path: Path) -> N
         (tmp_path / "config").write_text(CONFIG.replace("URL", there.url))
         known = environment(SPEC.replace("resources:", f"kubeconfig: {tmp_path}/config\n  resources:"))
         with pytest.raises(ShardwrightError, match="may serve clients: cache-shard-1-0") as refused:
-            remove(known, confirmed=None, reports=tmp_path)
+            run(known, Request(Command.REMOVE, reports=tmp_path), FrontEnd())
         assert (refused.value.code, writes(there)) == ("hazard-not-allowed", [])
-        remove(known, confirmed=None, reports=tmp_path, allow=["stops-servers"])
+        run(known, Request(Command.REMOVE, allow=("stops-servers",), reports=tmp_path), FrontEnd())
         assert writes(there) == [f"DELETE {SETS}/cache-shard-1"]
 
 

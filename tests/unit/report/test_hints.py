@@ -13,10 +13,10 @@ import pytest
 from tests.unit.report.printed_texts import ROOT, Text, commands, texts
 
 from shardwright.app.project.documentation import page
+from shardwright.app.request import OPTIONS
 from shardwright.app.run_options import CONSENTS
 from shardwright.errors import Problem, SpecError
 from shardwright.frontends.cli import main
-from shardwright.frontends.pyinfra.option_checks import NAMES
 from shardwright.report.codes import catalogue
 from shardwright.spec.load import loads
 
@@ -124,7 +124,7 @@ def test_options_that_texts_name_exist() -> None:
 def test_data_and_hazards_that_texts_name_are_known() -> None:
     data = {name for text in texts() for name in re.findall(r"--data ([a-z_]+)=", text.words)}
     assert len(data) > 7
-    assert data - NAMES == set()
+    assert data - OPTIONS.keys() == set()
     hazards = {name for text in texts() for name in re.findall(r"(?:--allow |\ballow=)([a-z][a-z-]+)", text.words)}
     assert len(hazards) > 12
     assert hazards - CONSENTS == set()

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, access_findings, adopted_engine
 from shardwright.app.environment import Environment
+from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
@@ -56,7 +57,7 @@ def sentinel_spec(name: str, state: State, password: Secret | None) -> AdoptedSp
 
 def first_sentinel_plan(spec: ClusterSpec) -> Plan:
     """Return what an apply of `spec` would do. Asks the servers, and raises the errors of `Mode.preview_plan`."""
-    session = Session(Environment(Path(), spec), HostsPlatform(), Command.PLAN)
+    session = Session(Environment(Path(), spec), HostsPlatform(), Request(Command.PLAN))
     with session.context() as context:
         return session.mode.preview_plan(context).made
 

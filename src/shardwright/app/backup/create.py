@@ -45,30 +45,6 @@ SETTLE_SECONDS, PAUSE = 60.0, 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class BackupOptions:
-    """The options of a backup.
-
-    Attributes:
-        directory: gets the folder of the set; created if it is missing.
-        server: see `local_engine`.
-        keep: see `delete_old_sets`; None: delete nothing.
-        resume: whether to complete the last set, if that was interrupted.
-        recipients, signing_key, group: see `SetWriter`.
-        copy_to, via: see `read_destination`.
-    """
-
-    directory: Path
-    server: Path | None = None
-    keep: int | None = None
-    resume: bool = False
-    recipients: Path | None = None
-    signing_key: Path | None = None
-    group: str = ""
-    copy_to: str = ""
-    via: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class BackupPlan:
     """What a backup copies: one step for each shard."""
 
@@ -91,7 +67,22 @@ def plan_backup(session: Session, transport: Transport) -> BackupPlan:
     return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in shards), shards)
 
 
-def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
+def preview_backup(session: Session) -> None:
+    """Add the steps of a backup to the session's notes. For errors, see `plan_backup`."""
+    read_destination(session.environment.spec, session.request.copy_to, session.request.via)
+    session.find_servers()
+    with session.context() as context:
+        session.notes += map(str, plan_backup(session, context.transport).steps)
+    session.pending = True
+
+
+def back_up(session: Session) -> None:
+    """Make the backup that the request asks for, and add to the session's notes where it is."""
+    folder, backup = save_set(session)
+    session.notes.append(f"backed up {backup}: {folder}")
+
+
+def save_set(session: Session) -> tuple[Path, BackupSet]:
     """Save a backup set. If that fails, remove it; but after a full disk, keep the shards that are complete.
 
     Returns:
@@ -100,16 +91,17 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
     Raises:
         ShardwrightError: the cluster is not whole, a server refused, slots kept moving, or a file can't be written.
     """
-    spec = session.environment.spec
-    cluster, second = spec.name, read_destination(spec, options.copy_to, options.via)
+    spec, request = session.environment.spec, session.request
+    assert request.to is not None
+    cluster, second = spec.name, read_destination(spec, request.copy_to, request.via)
     with undisturbed(session) as context:
         plan = plan_backup(session, context.transport)
-        resumed = interrupted_set(options.directory, cluster) if options.resume else None
-        folder = resumed or create_set(options.directory, f"{cluster}-{session.run_id}", shared=bool(options.group))
-        writer = SetWriter(folder, options.recipients, options.signing_key, options.group)
+        resumed = interrupted_set(request.to, cluster) if request.resume else None
+        folder = resumed or create_set(request.to, f"{cluster}-{session.run_id}", shared=bool(request.group))
+        writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
         try:
             writer.check()
-            with local_engine(options.server) as program:
+            with local_engine(request.server) as program:
                 copier = ShardCopier(context, partial(connect, session), writer, program, session.warn)
                 backup = _copied(session, plan, copier)
             writer.finish(backup)
@@ -119,13 +111,13 @@ def back_up(session: Session, options: BackupOptions) -> tuple[Path, BackupSet]:
                 shutil.rmtree(folder, ignore_errors=True)
             raise
         if second is None:
-            _keep_newest(folder, cluster, options.keep, context)
+            _keep_newest(folder, cluster, request.keep, context)
             return folder, backup
-    with session.progress() as progress, session.context(progress) as context:  # a slow copy must not block deploys
-        copy_backup(spec, folder, backup, second, options.keep, context)
+    with session.context() as context:  # a slow copy must not block deploys
+        copy_backup(spec, folder, backup, second, request.keep, context)
         try:
             with session.locked():
-                _keep_newest(folder, cluster, options.keep, context)
+                _keep_newest(folder, cluster, request.keep, context)
         except PlanError as error:
             session.warn(f"no old backup was deleted: {error.message}")
     return folder, backup

@@ -28,10 +28,10 @@ def undisturbed(session: Session) -> Iterator[RunContext]:
     Raises:
         ShardwrightError: ``locked``, or the platform can't find the servers.
     """
-    with session.locked() as warned, session.progress() as progress, session.context(progress) as context:
+    with session.locked() as warned, session.context() as context:
         for finding in warned:
             session.warn(finding.message)
-        session.find_servers(progress)
+        session.find_servers()
         yield context
 
 

@@ -12,20 +12,19 @@ from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.backup.local_engine import local_engine
-from shardwright.app.backup.recovery import Measured, recorded_drill
+from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.environment import Environment
+from shardwright.app.request import Request
 from shardwright.app.restore.keys import open_backup, restore
-from shardwright.app.run_and_record import Done, carry_out
-from shardwright.app.session import Options, Progresses, Session
+from shardwright.app.run import Outcome, run_stages
+from shardwright.app.session import Session
 from shardwright.backups.control.backup_directory import find_set
 from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
 from shardwright.model.backup import BackupSet
+from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
-from shardwright.model.run import Command
 from shardwright.model.secret import Secret
 from shardwright.model.wording import count, duration
-from shardwright.modes.mode import RunResult
-from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.spec.load import loads
 
@@ -42,52 +41,33 @@ persistence: {{aof: false, save: []}}
 """
 
 
-def drill_backup(
-    environment: Environment, place: Path, options: Options, progress: Progresses, server: Path | None = None
-) -> Done:
+def drill_backup(environment: Environment, place: Path, request: Request, progress: Progress) -> Outcome:
     """Restore a backup into a throw-away cluster, verify that cluster, and write the run's record.
 
-    Args:
-        environment: the environment of the cluster. Its servers are not contacted.
-        place: see `find_set`.
-        options: the options of the run.
-        progress: see `Session`.
-        server: see `local_engine`.
+    The servers of `environment` are not contacted. For `place`, see `find_set`.
 
     Raises:
         ShardwrightError: there is no complete backup, or it can't be restored.
     """
     with recorded_drill(environment.spec, place) as measured:
-        done = _drill(environment, place, options, progress, server, measured)
-        measured.report = done.report
-    return done
+        source = open_backup(find_set(place, environment.spec.name), request)
+        backup = source.backup
+        with local_engine(request.server) as program, _throw_away_cluster(program, backup, environment) as made:
 
+            def restore_and_verify(session: Session) -> None:
+                began = time.monotonic()
+                with session.context() as context:
+                    session.mode.deploy(context, extra_findings=(), saved_plan=None)
+                    restore(session, source, program)
+                    measured.seconds, measured.keys = time.monotonic() - began, backup.keys
+                    took = duration(measured.seconds)
+                    text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
+                    restored = Finding("restored", Severity.INFO, backup.cluster, text)
+                    session.proof = session.mode.verify(context, extra_findings=(restored,))
 
-def _drill(
-    environment: Environment,
-    place: Path,
-    options: Options,
-    progress: Progresses,
-    server: Path | None,
-    measured: Measured,
-) -> Done:
-    folder = find_set(place, environment.spec.name)
-    source = open_backup(folder, options)
-    backup = source.backup
-    with local_engine(server) as program, _throw_away_cluster(program, backup, environment) as made:
-        session = Session(made, HostsPlatform(), Command.BACKUP_DRILL, options, progress)
-
-        def work(context: RunContext, told: tuple[Finding, ...]) -> RunResult:
-            began = time.monotonic()
-            session.mode.deploy(context, extra_findings=told, saved_plan=None)
-            restore(session, source, program)
-            measured.seconds, measured.keys = time.monotonic() - began, backup.keys
-            took = duration(measured.seconds)
-            text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
-            restored = Finding("restored", Severity.INFO, backup.cluster, text)
-            return session.mode.verify(context, extra_findings=(*told, restored))
-
-        return carry_out(session, work)
+            outcome = run_stages(Session(made, HostsPlatform(), request, progress), (restore_and_verify,))
+        measured.report = outcome.report
+    return outcome
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""The use cases on one host: look at it, and make the changes that it needs. Front ends call them for each host.
+"""The use cases on one host: look at it, and make the changes that it needs.
 
 Two checks are here because they need more than the host: whether its running servers accept a password of
 `cluster.yml`, and whether the other servers confirm the identity of a server before it is restored.
@@ -12,7 +12,6 @@ from shardwright.app.hosts import check_passwords, nodes_conf_copies
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.platforms.hosts.changes.actions import StartInstances
-from shardwright.platforms.hosts.changes.batch_limits import LOCK_WAIT_SECONDS
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.check_storage import check_mounted
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
@@ -33,12 +32,12 @@ def inspect_host(
     access.look(inspection)
     if errors := access.refusals(inspection):
         return errors
-    if needs_consent and (errors := access.missing_consents(inspection, session.options.allow)):
+    if needs_consent and (errors := access.missing_consents(inspection, session.request.allow)):
         return errors
     access.judge(inspection)
     security = session.environment.spec.security
     if is_restoring(security) and instances_with_data(*inspection.blueprint_and_state):
-        return ()  # `rebuild.is_complete` decides, once all hosts are known
+        return ()  # `rebuild.require_no_data` decides, once all hosts are known
     return check_passwords.password_refusals(
         inspection.spec, *inspection.blueprint_and_state, session.open_transport, security=security
     )
@@ -49,8 +48,6 @@ def apply_changes(
     access: HostAccess,
     inspection: HostInspection,
     found: Sequence[Change],
-    *,
-    lock_wait: int = LOCK_WAIT_SECONDS,
 ) -> None:
     """Make these changes on a host that was looked at. `inspection.changes` says what was done, even if this fails.
 
@@ -59,17 +56,16 @@ def apply_changes(
         access: the connection to the host.
         inspection: what is known of the host.
         found: the changes.
-        lock_wait: seconds to wait for another process that installs packages.
 
     Raises:
         ShardwrightError: a change failed or is not allowed, or the run has lost the lock.
     """
     if any(isinstance(change.action, StartInstances) for change in found):
         # A disk may have been mounted since the first look.
-        for error in access.missing_consents(inspection, session.options.allow):
+        for error in access.missing_consents(inspection, session.request.allow):
             raise error
-        check_mounted(access, inspection, session.options.allow)
+        check_mounted(access, inspection, session.request.allow)
     nodes_conf_copies.check_restores(
-        inspection.spec, found, session.environment.servers, session.transport, session.options.allow
+        inspection.spec, found, session.environment.servers, session.transport, session.request.allow
     )
-    access.carry_out(inspection, found, session.require_lock, lock_wait=lock_wait)
+    access.carry_out(inspection, found, session.require_lock, lock_wait=session.request.apt_lock_wait)

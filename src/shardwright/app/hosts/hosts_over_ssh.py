@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.option_words import for_environment
-from shardwright.model.placement import PlaceForecast
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.platforms.hosts.control.connections import Connections
@@ -68,7 +67,7 @@ def servers_platform(
         with hosts_platform(environment, lock=lock, restart=restart, say=say) as platform:
             yield replace(platform, told=told, limited=UNSEEN)
     else:
-        yield HostsPlatform(forecasts=partial(_forecast, environment), told=told, limited=UNSEEN)
+        yield HostsPlatform(told=told, limited=UNSEEN)
 
 
 @contextmanager
@@ -136,14 +135,6 @@ def keep_alive(transport: Any) -> None:
     ssh.keep_alive(transport)
 
 
-def _forecast(environment: Environment) -> tuple[PlaceForecast, ...]:
-    """Return what a deploy would change on the hosts."""
-    from shardwright.platforms.hosts.control.forecast import forecast
-
-    with host_access(environment) as access:
-        return forecast(access)
-
-
 def _judge(environment: Environment) -> tuple[HostSummary, ...]:
     """Return what is wrong on the hosts."""
     from shardwright.platforms.hosts.control.check_hosts import check_hosts
@@ -203,8 +194,6 @@ def _platform(
 ) -> HostsPlatform:
     from shardwright.platforms.hosts.blueprint.paths import HostPaths
     from shardwright.platforms.hosts.control.bus_prober import ShellProber
-    from shardwright.platforms.hosts.control.forecast import forecast
-    from shardwright.platforms.hosts.control.host_access import HostAccess
     from shardwright.platforms.hosts.control.host_shell import HostShell
     from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
 
@@ -219,5 +208,4 @@ def _platform(
         lock=ClusterLock(spec, connections) if lock else None,
         prober=ShellProber(spec.hosts, environment.addresses, shell, warn, HostPaths.trust_of(spec)),
         supervisor=HostsSupervisor(shell, looks, starts) if restart else None,
-        forecasts=partial(forecast, HostAccess(spec, environment.blueprints, shell)),
     )

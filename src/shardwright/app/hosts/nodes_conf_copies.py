@@ -22,7 +22,6 @@ from shardwright.model.servers import Servers
 from shardwright.modes.cluster.control.observe import read_view
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.parsing import look_commands
-from shardwright.modes.mode import RunResult
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 from shardwright.platforms.hosts.changes.plan import Change, Stage
@@ -35,23 +34,8 @@ SECONDS = 5.0
 CONSENT = "restores-identity"
 
 
-def due_copies(blueprint: Blueprint, state: HostState, proof: RunResult | None, *, preview: bool) -> tuple[Change, ...]:
-    """Return the copies of nodes.conf that are due on a host.
-
-    Args:
-        blueprint: what the host needs.
-        state: the host as it was last seen.
-        proof: the result of the run on the cluster; None before it.
-        preview: also return copies that would be due, before anything is verified.
-    """
-    if proof is None:
-        return copy_changes(blueprint, state, {}, changed=False, preview=preview)
-    changed = proof.changed and proof.report.healthy
-    return copy_changes(blueprint, state, proof.identities, changed=changed, preview=preview)
-
-
 def copy_changes(
-    blueprint: Blueprint, state: HostState, ids: Mapping[Seat, str], *, changed: bool, preview: bool = False
+    blueprint: Blueprint, state: HostState, ids: Mapping[Seat, str], *, changed: bool
 ) -> tuple[Change, ...]:
     """Return the copies of nodes.conf that are due on a host; all of them after a run that `changed` the cluster.
 
@@ -59,7 +43,7 @@ def copy_changes(
     """
     listing = [i for i in blueprint.servers if i.endpoint.bus_port]  # only cluster nodes have a nodes.conf
     stale = [i for i in listing if changed or not state.nodes_of(i.endpoint.port).same]
-    pairs = tuple((i, ids.get(i.seat, "")) for i in stale if preview or i.seat in ids)
+    pairs = tuple((i, ids[i.seat]) for i in stale if i.seat in ids)
     if not pairs:
         return ()
     text = f"copy nodes.conf of {', '.join(i.name for i, _ in pairs)}"

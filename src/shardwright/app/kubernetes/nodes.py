@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.placement import PlaceForecast
+from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.label_nodes import Labels, label_nodes, node_labels
 from shardwright.platforms.kubernetes.control.make_directories import make_directories, missing_directories
@@ -38,7 +39,7 @@ def with_engine_image(environment: Environment) -> tuple[Environment, NodeImage 
     return replace(environment, spec=named), image
 
 
-def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api) -> tuple[str, ...]:
+def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api, given: Connections | None) -> tuple[str, ...]:
     """Prepare the nodes and the directories of new volumes by ssh, and label the nodes. Return the changes as text.
 
     Raises:
@@ -48,7 +49,7 @@ def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api) -> tuple[s
     nodes, directories = kube.nodes, missing_directories(api, spec)
     if not nodes and not directories:
         return ()
-    with _shell(*nodes, *directories) as shell:
+    with _shell(given, *nodes, *directories) as shell:
         if not nodes:
             return make_directories(directories, shell)
         labels = node_labels(api)
@@ -59,21 +60,22 @@ def ready_nodes(spec: ClusterSpec, image: NodeImage | None, api: Api) -> tuple[s
     return *changes, *label_nodes(api, labels, spec.name, {node.name for node in nodes})
 
 
-def unready_nodes(spec: ClusterSpec, image: NodeImage | None) -> tuple[PlaceForecast, ...]:
+def unready_nodes(spec: ClusterSpec, image: NodeImage | None, given: Connections | None) -> tuple[PlaceForecast, ...]:
     """What a deploy would change on each node that `cluster.yml` names. Changes nothing."""
     kube = pods_of(spec)
     if not kube.nodes:
         return ()
-    with _shell(*kube.nodes) as shell:
+    with _shell(given, *kube.nodes) as shell:
         return forecast_nodes(kube.nodes, image, shell, time.time, nfs=_uses_nfs(kube))
 
 
 @contextmanager
-def _shell(*hosts: HostSpec) -> Iterator[Shell]:
+def _shell(given: Connections | None, *hosts: HostSpec) -> Iterator[Shell]:
+    """A shell over the front end's connections, or over logins of its own."""
     from shardwright.app.hosts.hosts_over_ssh import open_connections
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
-    with open_connections(hosts) as connections:
+    with nullcontext(given) if given is not None else open_connections(hosts) as connections:
         yield HostShell(connections)
 
 

@@ -6,7 +6,9 @@ edited: `kept_files` says what to add to them.
 
 from __future__ import annotations
 
+import ast
 import os
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -113,6 +115,17 @@ def script(root: Path, name: str) -> Path:
     """Return the path of the deploy script `name`: the project's own, or else the package's."""
     own = root / "deploy" / f"{name}.py"
     return own if own.is_file() else source_directory() / "deploy" / f"{name}.py"
+
+
+def is_edited(script: Path) -> bool:
+    """Return whether a deploy script does more than import one function and call it without arguments."""
+    try:
+        module = ast.parse(script.read_bytes())
+    except (SyntaxError, ValueError):
+        return True
+    statements = module.body[1:] if ast.get_docstring(module) else module.body
+    text = "\n".join(map(ast.unparse, statements))
+    return re.fullmatch(r"from shardwright[\w.]* import (\w+)\n\1\(\)", text) is None
 
 
 def _files(environment: str) -> Iterator[tuple[str, str]]:

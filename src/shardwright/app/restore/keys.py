@@ -25,7 +25,8 @@ from shardwright.app.backup.data_access import (
     unfinished_restore,
 )
 from shardwright.app.backup.local_engine import local_engine
-from shardwright.app.session import Options, Session
+from shardwright.app.request import Request
+from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
 from shardwright.backups.control.restore_keys import KeyWriter, StreamKeyWriter, failed, restore_keys
 from shardwright.backups.control.restore_proof import differing_samples, missing_data, require_none
@@ -73,9 +74,9 @@ class RestorePlan:
         return (*map(_step, self.backup.shards), *functions, *self.saves)
 
 
-def open_backup(folder: Path, options: Options) -> SetReader:
+def open_backup(folder: Path, request: Request) -> SetReader:
     """Check the set in `folder` with the keys and consents of a run. For errors, see `open_set`."""
-    return open_set(folder, options.identity, options.signers, options.allow)
+    return open_set(folder, request.identity, request.signers, request.allow)
 
 
 def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, closed: bool = False) -> RestorePlan:
@@ -85,7 +86,7 @@ def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, c
         ShardwrightError: the cluster is not whole, not empty, too small, or holds a part of another backup.
     """
     shards = session.mode.settled_shards(transport)
-    if CONSENT not in session.options.allow:
+    if CONSENT not in session.request.allow:
         begun = unfinished_restore(shards, transport)
         if begun not in ("", backup.name):
             text = f"the cluster holds a part of the backup {begun}, and {backup.name} would be mixed with it"
@@ -122,7 +123,7 @@ def require_memory(
 ) -> None:
     """Raise ``hazard-not-allowed`` if the data may not fit. See `memory_hazards`."""
     hazards = lacking_memory(session, snapshots, shards, transport, here=available_memory(), adds=adds)
-    if refusal := missing_consent(hazards, session.options.allow, "the restore"):
+    if refusal := missing_consent(hazards, session.request.allow, "the restore"):
         raise refusal
 
 
@@ -156,6 +157,18 @@ def restore(session: Session, source: SetReader, server: Path | None = None) -> 
         plan = plan_restore(session, source.backup, context.transport)
         write_backup(session, context, source, plan, server)
     return plan
+
+
+def preview(session: Session, source: SetReader) -> tuple[RestoreShard | LoadFunctions | SaveSnapshot, ...]:
+    """Return the steps of `restore`, or of `restore_shard` if the request names a shard. For errors, see there."""
+    session.find_servers()
+    with session.context() as context:
+        if not session.request.shard:
+            return plan_restore(session, source.backup, context.transport).steps
+        snapshot = source.shard(session.request.shard)
+        shards = session.mode.settled_shards(context.transport)
+        require_memory(session, [snapshot], shards, context.transport, adds=True)
+    return (_step(snapshot),)
 
 
 def omissions(source: SetReader, spec: ClusterSpec) -> Iterator[Finding]:

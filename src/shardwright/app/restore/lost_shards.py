@@ -1,4 +1,4 @@
-"""The use case `restore --allow loses-shard`: a deploy that brings lost shards back with the keys of a backup.
+"""The use case `restore --into lost-shards`: a deploy that brings lost shards back with the keys of a backup.
 
 The other shards keep their data. `modes.cluster.control.refill` keeps clients from seeing a part of the keys.
 """
@@ -7,17 +7,14 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from functools import partial, reduce
 from operator import or_, sub
 from pathlib import Path
 
 from shardwright.app.backup.local_engine import local_engine
-from shardwright.app.environment import Environment
 from shardwright.app.restore import keys as restore
-from shardwright.app.session import Options, Session
+from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
-from shardwright.backups.control.backup_directory import find_set
 from shardwright.backups.control.restore_keys import HiddenKeyWriter, failed
 from shardwright.backups.control.restore_proof import differing_samples, missing_data, require_none
 from shardwright.backups.control.set_reader import SetReader
@@ -35,32 +32,20 @@ from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
 from shardwright.server.commands import FLUSH_ALL
 
-CONSENT = "loses-shard"
-
-
-def prepare(environment: Environment, place: Path, options: Options) -> Options:
-    """Choose the backup (see `find_set`), check its files, and add it to the options of a deploy. Contacts no host.
-
-    Raises:
-        ShardwrightError: the servers have Sentinels, there is no complete backup, or see `open_set`.
-    """
-    if environment.spec.sentinel is not None:
-        raise PlanError("option-refused", "with Sentinels, there is only one shard", hint=f"leave out {CONSENT}")
-    return replace(options, lost_from=restore.open_backup(find_set(place, environment.spec.name), options))
-
 
 def announcement(source: SetReader) -> str:
     """Return what a dry run can say without the servers."""
     return f"would restore the lost shards from {source.folder}, made {source.backup.made}"
 
 
-def preview(session: Session, source: SetReader) -> tuple[str, ...]:
-    """Return the steps of `restore_lost`, in words. Changes nothing. For errors, see there."""
+def preview(session: Session, source: SetReader) -> None:
+    """Add the steps of `restore_lost` to the session's notes. Changes nothing. For errors, see there."""
+    session.find_servers()
     with session.context() as context:
-        session.find_servers(context.progress)
         made = _plan(session, context, source)
-    needs = (f"needs --allow {hazard.code}: {hazard.message}" for hazard in made.hazards)
-    return (*worded((*made.before, made.restore, *made.after)), *needs) or (_why_no_keys(made),)
+    session.notes += worded((*made.before, made.restore, *made.after)) or (_why_no_keys(made),)
+    if made.shards and (refusal := missing_consent(made.hazards, session.request.allow, "the restore")):
+        raise refusal
 
 
 def restore_lost(session: Session, context: RunContext, source: SetReader) -> tuple[Finding, ...]:
@@ -91,7 +76,7 @@ def restore_lost(session: Session, context: RunContext, source: SetReader) -> tu
 
 def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
     assert isinstance(session.mode, ClusterMode)
-    made = plan_refill(session.mode.topology, context, partial(_shards_with_keys, source, session.options.server))
+    made = plan_refill(session.mode.topology, context, partial(_shards_with_keys, source, session.request.server))
     if made.shards:
         _require_slots(source, reduce(or_, (shard.slots for shard in made.shards)))
         restore.require_memory(session, source.backup.shards, made.shards, context.transport)
@@ -133,7 +118,7 @@ def _write(
     for shard in shards:
         ask(transport, shard.primary, FLUSH_ALL)
     writers = [HiddenKeyWriter(shard, transport, check=check) for shard in shards]
-    with local_engine(session.options.server) as program:
+    with local_engine(session.request.server) as program:
         for snapshot in (one for one in backup.shards if any(one.slots & shard.slots for shard in shards)):
             with restore.loaded(source, snapshot, program, writers, context) as reader:
                 restore.write_keys(snapshot, reader, writers, context)

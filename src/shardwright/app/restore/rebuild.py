@@ -7,18 +7,16 @@ killed, the hosts show where it was: see `server.restore_access`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 
 from shardwright.app.backup.data_access import unfinished_restore
 from shardwright.app.environment import Environment
-from shardwright.app.restore.keys import omissions, open_backup, plan_restore, write_backup
+from shardwright.app.restore.keys import omissions, plan_restore, write_backup
 from shardwright.app.restore.seed_boot import SeedBoot, obstacle, way
-from shardwright.app.session import Options, Session
+from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_loads
-from shardwright.backups.control.backup_directory import find_set
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.auth_state import DEFAULT
@@ -30,16 +28,12 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.run_context import RunContext
-from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.seed_files import SeedFiles
-from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.ports import Transport
 from shardwright.server import restore_access
 from shardwright.server.accounts import hash_of
 from shardwright.server.replies import text_of
 
-CONSENT = "serves-partial-data"
-"""Allows a restore into a cluster that clients can log in to."""
 SECONDS = 10.0
 
 
@@ -51,15 +45,13 @@ class Rebuild:
         environment: the environment as `cluster.yml` describes it.
         source: the backup set.
         complete: whether the data is restored, so that clients may be let in.
-        steps: the steps on the cluster so far, in the words of plans.
-        findings: for the report.
+        copied: the steps that have copied keys, in the words of plans.
     """
 
     environment: Environment
     source: SetReader
     complete: bool = False
-    steps: tuple[str, ...] = ()
-    findings: tuple[Finding, ...] = ()
+    copied: tuple[str, ...] = ()
 
     @property
     def closed(self) -> Environment:
@@ -79,31 +71,18 @@ class Rebuild:
         return replace(self.environment, spec=replace(spec, security=restore_access.opening(spec.security, spec.name)))
 
 
-def prepare(environment: Environment, place: Path, options: Options) -> Rebuild:
-    """Choose the backup and check its files. Contacts no host.
+def require_no_data(session: Session, rebuild: Rebuild) -> None:
+    """Refuse places that have data of their own. Notes it if an earlier run has restored everything.
 
-    Args:
-        environment: the environment of the hosts.
-        place: see `find_set`.
-        options: the options of the run.
+    That run was interrupted while it let clients in.
 
     Raises:
-        ShardwrightError: there is no complete backup, or see `open_set`.
+        PlanError: ``restore-not-empty``.
     """
-    return Rebuild(environment, open_backup(find_set(place, environment.spec.name), options))
-
-
-def is_complete(session: Session, inspections: Collection[HostInspection]) -> bool:
-    """Return whether an earlier run has restored everything, and was interrupted while it let clients in.
-
-    Raises:
-        PlanError: ``restore-not-empty``: the hosts have data of their own.
-    """
-    seen = [inspection.seen for inspection in inspections if inspection.seen is not None]
-    full = [instance for blueprint, state in seen for instance in instances_with_data(blueprint, state)]
-    if full and not any(state.restoring for _, state in seen):
-        require_opening(session, f"{count(len(full), 'server')} run or have data, such as {full[0].name}")
-    return bool(full)
+    found, unfinished = session.site.data(session)
+    if found and not unfinished:
+        require_opening(session, found)
+        rebuild.complete = True
 
 
 def require_opening(session: Session, found: str) -> None:
@@ -146,22 +125,22 @@ def is_restored(session: Session, transport: Transport) -> bool:
     return all(load.keys for load in loads.values())
 
 
-def fill(session: Session, rebuild: Rebuild, files: SeedFiles | None = None) -> None:
+def fill(session: Session, rebuild: Rebuild) -> None:
     """Form the cluster without clients, and restore the backup into it, unless an earlier run has completed that.
 
-    The run must hold the cluster's lock. `files` are those of the hosts; None for pods.
+    The run must hold the cluster's lock, and the servers must run.
 
     Raises:
         ShardwrightError: the cluster can't be formed, or the restore failed. Clients stay out.
     """
     spec, backup = rebuild.environment.spec, rebuild.source.backup
     text = "an earlier run has restored the data"
-    with session.progress() as progress, session.context(progress) as context:
-        session.find_servers(progress)
+    session.find_servers()
+    with session.context() as context:
         opened = _accepts(context.transport, session.mode.servers.nodes, spec.security.login)  # clients may write
-        if not opened and _restore(session, context, rebuild, files):
+        if not opened and _restore(session, context, rebuild, session.site.seed_files(session)):
             text = f"{count(backup.keys, 'key')} of {backup.name} are restored; writes after {backup.made} are missing"
-    rebuild.findings = (Finding("restored", Severity.INFO, spec.name, text), *omissions(rebuild.source, spec))
+    session.found += (Finding("restored", Severity.INFO, spec.name, text), *omissions(rebuild.source, spec))
     rebuild.complete = True
 
 
@@ -173,13 +152,12 @@ def _restore(session: Session, context: RunContext, rebuild: Rebuild, files: See
     if why:
         form(context)
         if is_restored(session, context.transport):
-            rebuild.steps = context.record.words
             return False
         context.progress(ProgressEvent(Moment.STARTED, "restore", way(why)))
         plan = plan_restore(session, source.backup, context.transport, closed=True)
-        write_backup(session, context, source, plan, session.options.server)
+        write_backup(session, context, source, plan, session.request.server)
         copied = plan.steps
-    rebuild.steps = (*context.record.words, *map(str, copied))
+    rebuild.copied = tuple(map(str, copied))
     context.progress(ProgressEvent(Moment.FINISHED, "restore"))
     return True
 

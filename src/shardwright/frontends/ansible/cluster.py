@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -16,19 +16,19 @@ from shardwright.app import deploy as deploying
 from shardwright.app import environment
 from shardwright.app.environment import Environment
 from shardwright.app.hosts.hosts_over_ssh import SeenHosts, hosts_platform
-from shardwright.app.plan import plan, preview
-from shardwright.app.platforms import on_kubernetes, open_platform
-from shardwright.app.run_and_record import Done
+from shardwright.app.plan import plan
+from shardwright.app.request import Request
+from shardwright.app.run import FrontEnd, Outcome, run, run_stages
 from shardwright.app.run_options import read_consents
-from shardwright.app.session import Options, Session
+from shardwright.app.session import Session
 from shardwright.app.verify import verify as verifying
 from shardwright.frontends.ansible import host_results, play_lock
 from shardwright.frontends.ansible.host_results import HostResults
 from shardwright.frontends.ansible.results import Result
 from shardwright.model.option_words import for_ansible
+from shardwright.model.plan import worded
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.state.host_findings import LeftOut
-from shardwright.platforms.platform import Platform
 from shardwright.report import terminal
 from shardwright.report.plan_text import plan_text
 
@@ -65,24 +65,25 @@ def form(
         ShardwrightError: the cluster could not be formed. An unhealthy cluster is no error, but a result with `failed`.
     """
     given, loaded = read_consents(allow), environment.load(Path(spec).resolve())
-    options = Options(given, restart, reports=Path(reports))
+    request = Request(Command.DEPLOY, check, allow=given, restart=restart, reports=Path(reports))
+    if loaded.spec.kubernetes is not None:
+        return _on_pods(loaded, request, say)
     if check:
-        return _planned(loaded, hosts, options, say)
+        return _planned(loaded, hosts, request, say)
     play_lock.forget_loss(loaded.path, play)
-    lock = not play_lock.is_held(loaded.path, play)
-    with _session(loaded, Command.DEPLOY, hosts, options, say, lock=lock, creates_pods=True) as session:
+    with _session(loaded, hosts, request, say, lock=not play_lock.is_held(loaded.path, play)) as session:
         session.admitted = tuple(admitted)
         session.require_lock = partial(play_lock.require, loaded.path, play)  # unless the task takes the lock itself
-        result = _shown(deploying.deploy(session), options.reports, say)
-        written = on_kubernetes(loaded) and any(session.platform.changes())
-        return result | {"changed": result["changed"] or written}
+        return _shown(run_stages(session, deploying.APPLY), request.reports, say)
 
 
 def verify(spec: str, *, hosts: HostResults, reports: str = "reports", say: Say = str) -> Result:
     """Verifies the cluster. Writes and deletes only canary keys. The arguments are those of `form`."""
-    loaded, options = environment.load(Path(spec).resolve()), Options(restart=False, reports=Path(reports))
-    with _session(loaded, Command.VERIFY, hosts, options, say) as session:
-        return _shown(verifying(session), options.reports, say)
+    loaded, request = environment.load(Path(spec).resolve()), Request(Command.VERIFY, reports=Path(reports))
+    if loaded.spec.kubernetes is not None:
+        return _on_pods(loaded, request, say)
+    with _session(loaded, hosts, request, say) as session:
+        return _shown(run_stages(session, (verifying,)), request.reports, say)
 
 
 def admit(
@@ -95,57 +96,32 @@ def admit(
     given, loaded = read_consents(allow), environment.load(Path(spec).resolve())
     if check or not host_results.configs_change(hosts):
         return {"changed": False, "steps": []}
-    with _session(loaded, Command.DEPLOY, hosts, Options(given), say) as session:
-        session.require_lock = partial(play_lock.require, loaded.path, play)
-        steps = deploying.prepare_running_servers(session, host_results.running_seats(loaded.servers, hosts))
+    with _session(loaded, hosts, Request(Command.DEPLOY, allow=given), say) as session:
+        session.require_lock, session.records = partial(play_lock.require, loaded.path, play), False
+        running = tuple(host_results.running_seats(loaded.servers, hosts))
+        run_stages(session, (partial(deploying.admit, running=running),))
+    steps = worded(session.admitting)
     return {"changed": bool(steps), "steps": list(steps)}
 
 
 @contextmanager
 def _session(
-    loaded: Environment,
-    command: Command,
-    hosts: HostResults,
-    options: Options,
-    say: Say,
-    *,
-    lock: bool = False,
-    creates_pods: bool = False,
+    loaded: Environment, hosts: HostResults, request: Request, say: Say, *, lock: bool = False
 ) -> Iterator[Session]:
-    """The session for the use cases. It opens its own ssh connections, because this task can't use Ansible's."""
-    with _platform(loaded, hosts, options, say, lock=lock, creates_pods=creates_pods) as (there, platform):
-        yield Session(
-            there,
-            platform,
-            command,
-            options,
-            lambda: closing(terminal.PlainProgress(_Lines(say))),
-            warn=lambda text: say(f"WARNING {text}"),
-            wording=for_ansible,
-        )
-
-
-@contextmanager
-def _platform(
-    loaded: Environment, hosts: HostResults, options: Options, say: Say, *, lock: bool, creates_pods: bool
-) -> Iterator[tuple[Environment, Platform]]:
-    if on_kubernetes(loaded):
-        restart, allowed = creates_pods and options.restart, options.allow
-        with open_platform(
-            loaded, lock=lock and creates_pods, restart=restart, creates_pods=creates_pods, allowed=allowed, say=say
-        ) as pods:
-            yield pods
-        return
+    """The session for the stages. It opens its own ssh connections, because this task can't use Ansible's."""
     told = host_results.host_summaries(loaded.spec, hosts)
     seen = SeenHosts(told, host_results.start_states(loaded.servers, hosts), LEFT_OUT)
     with hosts_platform(loaded, lock=lock, say=say, seen=seen) as platform:
-        yield loaded, platform
+        progress = terminal.PlainProgress(_Lines(say))
+        yield Session(loaded, platform, request, progress, lambda text: say(f"WARNING {text}"), for_ansible)
 
 
-def _previewed(loaded: Environment, options: Options, say: Say) -> Result:
-    """What would be written to Kubernetes and changed on running servers."""
-    with _session(loaded, Command.PLAN, {}, options, say) as session:
-        seen = preview(session)
+def _on_pods(loaded: Environment, request: Request, say: Say) -> Result:
+    """Runs the request, or shows what would be written to Kubernetes and changed on running servers."""
+    progress = terminal.PlainProgress(_Lines(say))
+    outcome = run(loaded, request, FrontEnd(progress=progress, warn=say, wording=for_ansible))
+    if (seen := outcome.preview) is None:
+        return _shown(outcome, request.reports, say) | {"changed": outcome.changed}
     if seen.error is not None:
         raise seen.error
     objects = [change for place in seen.places for change in place.changes]
@@ -154,13 +130,11 @@ def _previewed(loaded: Environment, options: Options, say: Say) -> Result:
     return {"changed": bool(text), "steps": steps, "diff": {"prepared": text}}
 
 
-def _planned(loaded: Environment, hosts: HostResults, options: Options, say: Say) -> Result:
-    if on_kubernetes(loaded):
-        return _previewed(loaded, options, say)
+def _planned(loaded: Environment, hosts: HostResults, request: Request, say: Say) -> Result:
     if waiting := host_results.hosts_with_changes(hosts):
         text = f"the plan can be shown once the servers run; first, changes are needed on {', '.join(waiting)}\n"
         return {"changed": True, "msg": text, "diff": {"prepared": text}}
-    with _session(loaded, Command.DEPLOY, hosts, options, say) as session:
+    with _session(loaded, hosts, request, say) as session:
         seen = plan(session)
     made = seen.made
     return {
@@ -172,9 +146,11 @@ def _planned(loaded: Environment, hosts: HostResults, options: Options, say: Say
     }
 
 
-def _shown(done: Done, reports: Path, say: Say) -> Result:
+def _shown(done: Outcome, reports: Path, say: Say) -> Result:
     """Prints the report, and returns the values that other tasks may need."""
     proof, record = done.proof, done.record
+    assert proof is not None
+    assert record is not None
     out = io.StringIO()
     terminal.report_table(proof.report, record, terminal.console_on(out))
     say(out.getvalue())

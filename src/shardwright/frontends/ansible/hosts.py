@@ -11,7 +11,7 @@ import base64
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,8 +22,9 @@ from shardwright.app.hosts import check_passwords, nodes_conf_copies
 from shardwright.app.hosts.configure_host import apply_changes as bringing
 from shardwright.app.hosts.configure_host import inspect_host
 from shardwright.app.hosts.hosts_over_ssh import hosts_platform
+from shardwright.app.request import Request
 from shardwright.app.run_options import read_consents
-from shardwright.app.session import Options, Session
+from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError, merged
 from shardwright.frontends.ansible import play_lock
 from shardwright.frontends.ansible.host_results import seats_by_name
@@ -56,7 +57,7 @@ class _Task:
         self.environment = loaded
         self.inspection = HostInspection(host_of(loaded, host))
         self.access = HostAccess(loaded.spec, loaded.blueprints, Remote(run))
-        self._options = Options(tuple(allow))
+        self._request = Request(Command.DEPLOY, allow=tuple(allow))
         self._require_lock = partial(play_lock.require, loaded.path, play)
 
     def look(self, *, needs_consent: bool) -> None:
@@ -75,7 +76,8 @@ class _Task:
         before = len(self.inspection.changes)
         try:
             with self._session() as session:
-                bringing(session, self.access, self.inspection, found, lock_wait=wait)
+                session.request = replace(session.request, apt_lock_wait=wait)
+                bringing(session, self.access, self.inspection, found)
         except ShardwrightError as error:
             error.changes = tuple(self.inspection.changes) or None  # None: earlier tasks may have changed something
             raise
@@ -89,7 +91,7 @@ class _Task:
     @contextmanager
     def _session(self) -> Iterator[Session]:
         with hosts_platform(self.environment) as platform:
-            yield Session(self.environment, platform, Command.DEPLOY, self._options, require_lock=self._require_lock)
+            yield Session(self.environment, platform, self._request, require_lock=self._require_lock)
 
 
 def host_of(loaded: Environment, name: str) -> HostSpec:

@@ -13,8 +13,8 @@ import click
 from shardwright.frontends.cli.backup import backup, restore
 from shardwright.frontends.cli.bundle import bundle
 from shardwright.frontends.cli.cluster import apply, drift, plan, verify
+from shardwright.frontends.cli.deploy import deploy, drill, prune, remove
 from shardwright.frontends.cli.explain import explain
-from shardwright.frontends.cli.hosts import deploy, drill, remove
 from shardwright.frontends.cli.image import image
 from shardwright.frontends.cli.init import init
 from shardwright.frontends.cli.ledger import ledger
@@ -25,6 +25,15 @@ from shardwright.frontends.cli.storage import storage
 from shardwright.frontends.garbage_collection import collect_rarely
 from shardwright.report.closed_pipe import outlive_readers
 
+_GROUPS: dict[str, tuple[click.Command, ...]] = {
+    "Start": (init, adopt, schema),
+    "Change a cluster": (plan, deploy, apply, remove, prune),
+    "Check a cluster": (status, verify, drift, drill, storage),
+    "Use a cluster": (connect, cli, targets),
+    "Back up": (backup, restore),
+    "Build and look up": (render, bundle, image, ledger, explain),
+}
+
 
 class _Program(click.Group):
     """The program. Plain click would exit with 1 (not proved) as soon as nobody reads the output."""
@@ -34,6 +43,14 @@ class _Program(click.Group):
         collect_rarely()
         outlive_readers()
         return super().main(*args, **kwargs)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's
+        """Lists the commands by what they are for."""
+        width = max(map(len, self.commands))
+        for title, commands in _GROUPS.items():
+            with formatter.section(title):
+                limit = formatter.width - width - 6
+                formatter.write_dl([(str(c.name).ljust(width), c.get_short_help_str(limit)) for c in commands])
 
 
 @click.group(cls=_Program, context_settings={"help_option_names": ["-h", "--help"]})
@@ -47,8 +64,6 @@ def main() -> None:
     """
 
 
-for command in (
-    *(init, adopt, plan, deploy, apply, verify, drift, drill, remove),
-    *(backup, restore, storage, status, connect, targets, cli, render, schema, explain, bundle, image, ledger),
-):
-    main.add_command(command)
+for group in _GROUPS.values():
+    for command in group:
+        main.add_command(command)

@@ -21,8 +21,12 @@ R = TypeVar("R")
 
 _PLACE = f"{__name__}.place"
 """Key in click's context for the directory of the command's environment, once it is found."""
-INTERRUPTED = 130
-"""Exit code after Ctrl-C, as in shells."""
+INTERRUPTED, TERMINATED = 130, 143
+"""Exit codes after Ctrl-C and SIGTERM, as in shells."""
+
+
+class Terminated(KeyboardInterrupt):
+    """SIGTERM has arrived."""
 
 
 def exits_with_code(function: Callable[P, R]) -> Callable[P, R]:
@@ -40,9 +44,9 @@ def exits_with_code(function: Callable[P, R]) -> Callable[P, R]:
                 error.reword(for_environment(place))
             click.echo(printable(f"ERROR {error}"), err=True)
             sys.exit(error.exit_code)
-        except KeyboardInterrupt:
+        except KeyboardInterrupt as interrupt:
             click.echo("interrupted; run the same command again to continue", err=True)
-            sys.exit(INTERRUPTED)
+            sys.exit(TERMINATED if isinstance(interrupt, Terminated) else INTERRUPTED)
 
     return wrapped
 

@@ -24,11 +24,10 @@ def render(environment: str, host: str | None, out: Path | None) -> None:
 
     On Kubernetes: print the manifests, or write them for `kubectl apply -f DIR`. They hold no password.
     """
-    from shardwright.app.platforms import on_kubernetes
     from shardwright.app.project.render import manifest_files, rendered, write_manifests
 
     loaded = read_environment(find_file(environment), passwords=False)
-    if not on_kubernetes(loaded):
+    if not loaded.spec.kubernetes is not None:
         if out is not None:
             raise click.UsageError("--out is for environments with  platform: kubernetes")
         click.echo(rendered(loaded.spec, host), nl=False)

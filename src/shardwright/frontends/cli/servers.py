@@ -20,15 +20,13 @@ if TYPE_CHECKING:
 @contextmanager
 def _session(environment: str, *, passwords: bool = True) -> Iterator[Session]:
     """A session that changes nothing and leaves no record. `passwords`: whether it needs passwords."""
-    from shardwright.app.platforms import open_platform
-    from shardwright.app.session import Session
-    from shardwright.model.progress import no_progress
+    from shardwright.app.request import Request
+    from shardwright.app.run import FrontEnd, open_session
     from shardwright.model.run import Command
 
     loaded = read_environment(find_file(environment), passwords=passwords)
-    with open_platform(loaded, say=lambda text: click.echo(text, err=True)) as (there, platform):
-        session = Session(there, platform, Command.STATUS)
-        session.find_servers(no_progress)
+    with open_session(loaded, Request(Command.STATUS), FrontEnd(records=False)) as session:
+        session.find_servers()
         yield session
 
 

@@ -6,13 +6,15 @@ import json
 import shutil
 import sys
 from collections.abc import Sequence
-from contextlib import closing
-from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from shardwright.app.request import parse_request
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
+from shardwright.frontends.cli.requests import dry_flag, flags, given_options, run_here
+from shardwright.model.option_words import for_apply
+from shardwright.model.run import Command
 
 if TYPE_CHECKING:
     from shardwright.model.report import Finding
@@ -55,30 +57,20 @@ def check(environment: str, as_json: bool) -> None:
 
 @storage.command("remount")
 @environment_argument
-@click.option("--allow", multiple=True, metavar="HAZARD", help="Allow this hazard. May be repeated.")
-@click.option("--dry", is_flag=True, help="Show the steps; change nothing.")
-@click.option("--reports", type=click.Path(file_okay=False, path_type=Path), default=Path("reports"), show_default=True)
+@flags(Command.REMOUNT)
+@dry_flag
 @exits_with_code
-def remount(environment: str, allow: tuple[str, ...], dry: bool, reports: Path) -> None:
+def remount(environment: str, dry: bool, **options: Any) -> None:
     """Repair stale NFS mounts: let replicas take over, kill the servers there, and mount again. Then deploy."""
-    from shardwright.app.hosts.remount import preview_remount
-    from shardwright.app.hosts.remount import remount as remounting
-    from shardwright.app.platforms import open_platform
-    from shardwright.app.run_options import read_consents
-    from shardwright.app.session import Options, Session
-    from shardwright.model.option_words import for_apply, for_environment
-    from shardwright.model.run import Command
-    from shardwright.report.terminal import progress_to
-
-    options = Options(read_consents(allow), reports=reports)
-    with open_platform(read_environment(find_file(environment)), lock=not dry) as (there, platform):
-        session = Session(
-            there, platform, Command.REMOUNT, options, lambda: closing(progress_to(sys.stderr)), wording=for_apply
-        )
-        lines = preview_remount(session) if dry else remounting(session)
-    click.echo(for_environment(there.place)("\n".join(lines)) or "no mount is stale")
+    request = parse_request(Command.REMOUNT, given_options(options), dry=dry)
+    loaded = read_environment(find_file(environment))
+    outcome = run_here(loaded, request, wording=for_apply)
+    lines = list(outcome.notes)
+    if outcome.record is not None:
+        lines += [*outcome.record.steps, *(f"{host}: {text}" for host, text in outcome.record.host_changes)]
+    click.echo("\n".join(lines) or "no mount is stale")
     if lines and not dry:
-        click.echo(f"to start the servers that had data there, if any: shardwright deploy {there.place}")
+        click.echo(f"to start the servers that had data there, if any: shardwright deploy {loaded.place}")
 
 
 def _row(state: StorageState, findings: Sequence[Finding]) -> tuple[str, ...]:

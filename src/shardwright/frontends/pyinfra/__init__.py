@@ -1,7 +1,7 @@
-"""The pyinfra front end: inventory, inspection and changes of hosts, and the operation that forms and verifies.
+"""The pyinfra front end: each verb is one operation, which runs `app.run` over pyinfra's connections to all hosts.
 
-Only this package imports pyinfra. It makes no decisions about clusters: a `Blueprint` says what a host needs, and
-`control` packages decide what the cluster needs.
+Only this package imports pyinfra. `verbs` has the public functions, `call` their operation, and `command_line` all that
+needs the program `pyinfra` and not only its API.
 """
 
 import sys

@@ -1,116 +1,234 @@
-"""pyinfra's inventory, made from the `cluster.yml` next to it. It holds only the ssh options of the hosts.
+"""`load_inventory`: pyinfra's inventory, made from the `cluster.yml` next to it. It holds the hosts' logins.
 
-Host keys are checked strictly unless the spec says otherwise; pyinfra's default accepts any key of a new host. All
-waits have a limit, because TCP alone waits minutes for a host that drops packets.
+pyinfra reads no deploy script if no host is left: after a mistyped inventory or limit, or if no login works. Only the
+functions here can turn that into an error with shardwright's code, because they run earlier. They need the one private
+hook of this package: pyinfra has no callback for the moment between its inventory and its first connection.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from weakref import WeakKeyDictionary
 
-from pyinfra import config
+from pyinfra.api import BaseStateCallback, Host, State
 from pyinfra.context import ctx_state
 
 from shardwright.app import environment
+from shardwright.app.environment import Environment
 from shardwright.app.project import find_environment
-from shardwright.errors import Problem, ShardwrightError, SpecError, unchanged
-from shardwright.frontends.pyinfra import hooks, pyinfra_speedups, run_state, spinner
-from shardwright.frontends.pyinfra.connections import ssh_data
-from shardwright.frontends.pyinfra.record import command_of, record_failure
-from shardwright.report.closed_pipe import outlive_readers
+from shardwright.app.request import OPTIONS, Request
+from shardwright.app.run import FrontEnd, record_refusal
+from shardwright.app.run_options import check_names
+from shardwright.errors import Problem, ShardwrightError, SpecError, merged, unchanged
+from shardwright.frontends.outcome_text import show_error
+from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, unsupported
+from shardwright.frontends.pyinfra.connections import PyinfraConnections, ssh_data
+from shardwright.frontends.pyinfra.members import load_cluster
+from shardwright.model.run import Command
+from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.login_errors import failed_login
 from shardwright.spec.model import HostSpec
-
-CONNECT_SECONDS = 10
 
 Hosts = list[tuple[str, dict[str, Any]]]
 
 
-def refuse_others() -> None:
-    """Ends the run of a deploy script with exit code 2 if the inventory is not shardwright's. For pyinfra's config.py.
+@dataclass
+class _Loaded(BaseStateCallback):
+    """The specs that `load_inventory` has loaded for one run of pyinfra, and why logins have failed."""
 
-    pyinfra takes a mistyped path for a host name, finds no such host, does nothing, and exits with 0.
-    """
-    outlive_readers()
-    state = ctx_state.get()  # type: ignore[no-untyped-call]
-    initialise = state.init
+    clusters: list[tuple[Environment, dict[str, str]]] = field(default_factory=list)
+    """Each environment, with pyinfra's names of its hosts by their names in the spec."""
+    failures: dict[Host, Exception] = field(default_factory=dict)
 
-    def init(*args: Any, **kwargs: Any) -> None:
-        if command_of(sys.argv) is not None and not run_state.has_run(state):
-            print(f"ERROR {_not_ours(sys.argv)}", file=sys.stderr, flush=True)
-            raise SystemExit(SpecError.exit_code)
-        initialise(*args, **kwargs)
-
-    state.init = init
+    def host_connect_error(self, state: State, host: Host, error: Exception) -> None:  # type: ignore[override]  # noqa: ARG002
+        self.failures[host] = error
 
 
-def _not_ours(arguments: list[str]) -> SpecError:
-    """The error for a wrong inventory. pyinfra expects the inventory directly before the script."""
-    script = next(n for n, word in enumerate(arguments) if command_of([word]) is not None)
-    given = Path(arguments[script - 1])
-    wanted, hint = find_environment.suggest(given.parent.name if given.name == "inventory.py" else given.name)
-    found = "an inventory without hosts of a cluster.yml" if given.exists() else f"{given}: no such file"
-    wanted = f"inventories/NAME/inventory.py, NAME {wanted}"
-    return SpecError([Problem("inventory-not-ours", "", found, wanted, hint)], file="command line")
+_LOADED: WeakKeyDictionary[State, _Loaded] = WeakKeyDictionary()
 
 
-def load_inventory(inventory_file: str) -> dict[str, Hosts]:
+def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hosts]:
     """The group of the cluster's hosts, for ``globals().update(load_inventory(__file__))`` in an inventory.py.
 
     If the spec has mistakes, prints all of them and ends the process with exit code 2, before any connection.
+
+    Args:
+        inventory_file: a file beside the `cluster.yml`; or the spec itself, if its name ends with .yml or .yaml.
+        nodes: on Kubernetes, whether the group has `kubernetes.nodes`. Otherwise it has only this machine.
     """
-    outlive_readers()
-    path = Path(inventory_file).resolve().with_name("cluster.yml")
+    line, path = command_line(), Path(inventory_file).resolve()
     try:
         with unchanged():
-            loaded = environment.load(path)
-            _refuse_missing_keys(loaded)
-            found = hosts(loaded)
+            loaded = environment.load(path if path.suffix in (".yml", ".yaml") else path.with_name("cluster.yml"))
+            kubernetes = loaded.spec.kubernetes
+            specs = kubernetes.nodes if kubernetes is not None and nodes else loaded.spec.hosts
+            _refuse_unusable(loaded, specs)
     except ShardwrightError as error:
-        print(f"ERROR {error}", file=sys.stderr, flush=True)
+        show_error(error, sys.stderr)
         raise SystemExit(error.exit_code) from None
-    config.CONNECT_TIMEOUT = CONNECT_SECONDS
-    config.FAIL_PERCENT = 0
-    pyinfra_speedups.speed_up()
-    spinner.calm()
-    state = ctx_state.get()  # type: ignore[no-untyped-call]
-    if state is not None:
-        run = run_state.begin_run(state, loaded)
-        run.command = command_of(sys.argv)
-        hooks.install(state, run, record_failure)
-    return {loaded.spec.name: found}
+    names = {host.name: "@local" if host.connect == "@local" else host.name for host in specs}
+    if (state := ctx_state.get()) is not None:  # type: ignore[no-untyped-call]
+        if state not in _LOADED:
+            _LOADED[state] = _Loaded()
+            if line is not None:
+                _after_init(state, lambda: _check_early(state, line))
+        _LOADED[state].clusters.append((loaded, names))
+    origin = {"shardwright_spec": str(loaded.path)}
+    hosts = [(names[host.name], {"shardwright_host": host.name, **origin, **ssh_data(host)}) for host in specs]
+    return {loaded.spec.name: hosts or [("@local", {"shardwright_host": "", **origin})]}
 
 
-def hosts(loaded: environment.Environment) -> Hosts:
-    """The hosts as (name, data), as pyinfra expects them. For pods, this is the control machine.
+def refuse_others() -> None:
+    """Ends a run of deploy scripts with exit code 2 if the inventory has no hosts. For pyinfra's config.py.
+
+    pyinfra takes a mistyped path for a host name, finds no such host, does nothing, and exits with 0.
+    """
+    line, state = command_line(), ctx_state.get()  # type: ignore[no-untyped-call]
+
+    def check() -> None:
+        assert line is not None
+        try:
+            if len(state.inventory) == 0:
+                raise _not_ours(line.flags["inventory"])
+            if state not in _LOADED:
+                line.check_limits(state.inventory)
+        except ShardwrightError as error:
+            line.refuse(error)
+
+    if line is not None and line.runs_scripts:
+        _after_init(state, check)
+
+
+def default_cluster(state: State, inventory_path: str | None) -> tuple[Environment, dict[str, Host]]:
+    """Like `load_cluster`, for a call without a spec.
 
     Raises:
-        SpecError: ``several-local-hosts``.
+        SpecError: the inventory has loaded no spec and has no `cluster.yml` beside it, or has loaded several.
     """
-    if not loaded.spec.hosts:
-        return [("@local", {"shardwright_host": "", "shardwright_spec": str(loaded.path)})]
-    local = [h for h in loaded.spec.hosts if h.connect == "@local"]
+    clusters = _LOADED[state].clusters if state in _LOADED else []
+    if len({loaded.path for loaded, _ in clusters}) > 1:
+        found = f"a call without a spec, and an inventory with {', '.join(loaded.name for loaded, _ in clusters)}"
+        hint = f'call the function once for each: cluster("{clusters[0][0].name}")'
+        raise SpecError(
+            [Problem("spec-ambiguous", "", found, "a call that names its spec", hint)], file="deploy script"
+        )
+    if clusters:
+        loaded, names = clusters[0]
+        if {host.name for host in state.inventory} >= set(names.values()):
+            return loaded, {name: state.inventory.get_host(known) for name, known in names.items()}
+        return load_cluster(loaded.path, state.inventory, inventory_path)
+    inventory = Path(inventory_path or "")
+    if inventory.is_file() and (beside := inventory.with_name("cluster.yml")).is_file():
+        return load_cluster(beside, state.inventory, inventory_path)
+    raise _not_ours(inventory_path or "")
+
+
+def login_errors(
+    state: State, hosts: Mapping[HostSpec, Host], connections: PyinfraConnections
+) -> dict[HostSpec, ShardwrightError]:
+    """Why pyinfra could not log in to these hosts. Without `load_inventory`, only a second try can tell."""
+    known = _LOADED[state].failures if state in _LOADED else {}
+
+    def reason(spec: HostSpec) -> ShardwrightError | None:
+        if hosts[spec] in known:
+            return failed_login(spec, known[hosts[spec]])
+        try:
+            HostShell(connections).read(spec, "true", seconds=30)
+        except ShardwrightError as error:
+            return error
+        return None
+
+    never_connected = [spec for spec, host in hosts.items() if host not in state.activated_hosts]
+    reasons = zip(never_connected, run_parallel(reason, never_connected), strict=True)
+    return {spec: error for spec, error in reasons if error is not None}
+
+
+def reports_of(data: Mapping[str, object], options: Mapping[str, object]) -> Path:
+    """The directory for the record of a run whose other options can't be read."""
+    return Path(str(data.get("reports") or options.get("reports") or "reports")).expanduser()
+
+
+def _after_init(state: State, then: Callable[[], None]) -> None:
+    """Call `then` when pyinfra knows its hosts and limits, before it connects."""
+    initialise = getattr(state, "init", None)
+    if not callable(initialise) or state.initialised:
+        raise unsupported("starts its state")
+
+    def init(*args: Any, **kwargs: Any) -> None:
+        initialise(*args, **kwargs)
+        then()
+
+    state.init = init  # type: ignore[method-assign]
+
+
+def _check_early(state: State, line: CommandLine) -> None:
+    """Refuse what is wrong for every verb before any host is contacted, and watch the logins."""
+    loaded = _LOADED[state]
+    state.add_callback_handler(loaded)  # type: ignore[no-untyped-call]
+    if line.dry:
+        state.should_raise_failed_hosts = lambda _: False  # nobody needs to be asked whether to go on with a preview
+    line.endings.append(lambda: _end_without_script(state, line))
+    data = state.inventory.override_data
+    try:
+        with unchanged():
+            check_names(data, OPTIONS)
+            for name in ("allow", "bandwidth", "restart", "rebalance_primaries", "apt_lock_wait"):
+                if name in data:
+                    OPTIONS[name].read(name, data[name])
+            line.check_limits(state.inventory)
+    except ShardwrightError as error:
+        _record(state, line, error)
+        line.refuse(error)
+
+
+def _end_without_script(state: State, line: CommandLine) -> int:
+    """Print why logins have failed, unless a function of shardwright has done so. Returns the exit code."""
+    loaded = _LOADED[state]
+    failures = {host.name: error for host, error in loaded.failures.items()}
+    errors = [
+        failed_login(host, failures[names[host.name]])
+        for cluster, names in loaded.clusters
+        for host in cluster.spec.hosts
+        if names[host.name] in failures
+    ]
+    if line.began or not errors:
+        return 0
+    error = merged(errors, subject="checks or changes")
+    _record(state, line, error)
+    show_error(error, sys.stderr)
+    return error.exit_code
+
+
+def _record(state: State, line: CommandLine, error: ShardwrightError) -> None:
+    reports = reports_of(state.inventory.override_data, {})
+    request = Request(line.command or Command.PYINFRA, line.dry or not line.runs_scripts, reports=reports)
+    record_refusal(_LOADED[state].clusters[0][0], request, FrontEnd(), error)
+
+
+def _not_ours(inventory: str) -> SpecError:
+    given = Path(inventory)
+    wanted, hint = find_environment.suggest(given.parent.name if given.name == "inventory.py" else given.name)
+    found = "an inventory without hosts of a cluster.yml" if given.exists() else f"{given}: no such file"
+    wanted = f'inventories/NAME/inventory.py, NAME {wanted}; or a script that names its spec: cluster("cache.yml")'
+    return SpecError([Problem("inventory-not-ours", "", found, wanted, hint)], file="command line")
+
+
+def _refuse_unusable(loaded: Environment, hosts: tuple[HostSpec, ...]) -> None:
+    """Reject what pyinfra can't take: this machine twice, or a key file that is missing. ssh would work without it.
+
+    Raises:
+        SpecError: ``several-local-hosts``, ``ssh-key-missing``.
+    """
+    local = [host.name for host in hosts if host.connect == "@local"]
     if len(local) > 1:
-        found = ", ".join(h.name for h in local)
         hint = "put all instances of this machine into one host, with several ports"
-        wanted = "one host with connect: @local"
-        raise SpecError([Problem("several-local-hosts", "hosts", found, wanted, hint)], file=str(loaded.path))
-    return [("@local" if h in local else h.name, _data(loaded.path, h)) for h in loaded.spec.hosts]
-
-
-def _refuse_missing_keys(loaded: environment.Environment) -> None:
-    """Rejects missing ssh keys. Elsewhere they are only a warning, because ssh works without them; pyinfra would crash.
-
-    Raises:
-        SpecError: ``ssh-key-missing``.
-    """
-    keys = {h.ssh.key for h in loaded.spec.hosts if h.connect != "@local" and h.ssh.key}
-    if all(Path(key).is_file() for key in keys):
-        return
-    missing = [p for p in loaded.warnings if p.code == "ssh-key-missing"]
-    raise SpecError(missing, file=str(loaded.path))
-
-
-def _data(path: Path, host: HostSpec) -> dict[str, Any]:
-    return {"shardwright_host": host.name, "shardwright_spec": str(path), **ssh_data(host)}
+        problem = Problem("several-local-hosts", "hosts", ", ".join(local), "one host with connect: @local", hint)
+        raise SpecError([problem], file=loaded.name)
+    keys = {host.ssh.key for host in hosts if host.connect != "@local" and host.ssh.key}
+    if not all(Path(key).is_file() for key in keys):
+        raise SpecError([p for p in loaded.warnings if p.code == "ssh-key-missing"], file=loaded.name)

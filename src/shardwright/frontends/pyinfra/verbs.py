@@ -1,39 +1,275 @@
-"""Starts a verb. The function that a script calls decides what the run does, whatever the script's name is."""
+"""The functions of `shardwright.deploys`, one for each verb. Each builds a `Request`, and adds one operation.
+
+All take a spec first: a path, or a mapping with the same fields. Without one, they use the spec of `load_inventory`, or
+the `cluster.yml` beside the inventory file. Their other arguments are the options of `shardwright COMMAND --help`, and
+pyinfra's global arguments. An option of ``--data`` overrides the argument of its name; consents are added up.
+"""
 
 from __future__ import annotations
 
-from gevent.lock import RLock
+import os
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Literal, Unpack
+from weakref import WeakKeyDictionary
 
-from shardwright.errors import ShardwrightError
-from shardwright.frontends.pyinfra import hooks, option_checks
-from shardwright.frontends.pyinfra.record import record_failure
-from shardwright.frontends.pyinfra.run_state import Run, current_host, run_of
+from gevent.lock import Semaphore
+from pyinfra.api import Host, State
+from pyinfra.api.exceptions import PyinfraError
+from pyinfra.context import ctx_host, ctx_state
+
+from shardwright.app.connect import client_addresses, client_urls
+from shardwright.app.environment import Environment
+from shardwright.app.request import NAMES, Request, check_confirmations, parse_request
+from shardwright.app.run import FrontEnd, record_refusal
+from shardwright.app.run_options import check_names
+from shardwright.errors import PlanError, ShardwrightError, unchanged
+from shardwright.frontends.pyinfra import global_arguments
+from shardwright.frontends.pyinfra.call import Call
+from shardwright.frontends.pyinfra.command_line import CommandLine, command_line
+from shardwright.frontends.pyinfra.global_arguments import GlobalArguments
+from shardwright.frontends.pyinfra.inventory import default_cluster, reports_of
+from shardwright.frontends.pyinfra.members import load_cluster
 from shardwright.model.run import Command
 
-_READING = RLock()
-"""pyinfra runs a script for all hosts at the same time. The first host reads the options, and the others wait."""
+PathLike = str | os.PathLike[str]
+Spec = PathLike | Mapping[str, object] | None
+Consents = str | Sequence[str] | None
 
 
-def begin(verb: Command) -> Run:
-    """Reads the options of `verb`, once in each run. Ends the run if one is refused: no operation has run yet."""
-    state = current_host()[1]
-    run = run_of(state)
-    with _READING:
-        if run.error is not None:
-            hooks.exit_with_errors(run, record_failure)
-        if verb in run.verbs:
-            return run
-        only_reads = verb in (Command.VERIFY, Command.DRIFT)
-        follows_another = bool(run.verbs)
-        run.verbs.add(verb)
-        if only_reads and follows_another:
-            return run
-        run.command = verb
-        run.use(run.environment)
-        hooks.refuse_reports(run)
-        try:
-            option_checks.read(run, state.inventory.override_data, run.flags, state.inventory, state.limit_hosts)
-        except ShardwrightError as error:
-            run.error = error
-            hooks.exit_with_errors(run, record_failure)
-    return run
+@dataclass(frozen=True)
+class Result:
+    """What a function returns, on every host. The addresses come from the spec, so they are known at once."""
+
+    _call: Call = field(repr=False)
+
+    @property
+    def name(self) -> str:
+        """The cluster's name."""
+        return self._call.environment.spec.name
+
+    @property
+    def urls(self) -> tuple[str, ...]:
+        """The URLs that clients start with, without a password: of all nodes, or of all Sentinels."""
+        return client_urls(self._call.environment)
+
+    @property
+    def addresses(self) -> tuple[tuple[str, int], ...]:
+        """Host and port of each of `urls`."""
+        return client_addresses(self._call.environment)
+
+    @property
+    def primary_name(self) -> str | None:
+        """The name under which Sentinels know the primary; None for a Redis Cluster."""
+        sentinel = self._call.environment.spec.sentinel
+        return sentinel.primary_name if sentinel is not None else None
+
+    def did_change(self) -> bool:
+        """Whether the run has succeeded and changed anything, on any host or in the cluster. For `_if`."""
+        outcome = self._call.outcome
+        return self.did_succeed() and self._call.executed and outcome is not None and outcome.changed
+
+    def did_not_change(self) -> bool:
+        """The opposite of `did_change`."""
+        return not self.did_change()
+
+    def did_succeed(self) -> bool:
+        """Whether the run has ended without an error, or was skipped."""
+        if not self._call.state.is_executing:
+            raise RuntimeError("the result is not known yet: pass the method itself, as in _if=result.did_change")
+        return not (self._call.executed and self._call.failed)
+
+    def did_error(self) -> bool:
+        """Whether the run has failed. Later operations see that only with `_ignore_errors`."""
+        return not self.did_succeed()
+
+
+def cluster(
+    spec: Spec = None,
+    *,
+    allow: Consents = None,
+    plan: PathLike | None = None,
+    restart: bool | None = None,
+    rebalance_primaries: bool | None = None,
+    primary: str | None = None,
+    bandwidth: str | None = None,
+    apt_lock_wait: int | None = None,
+    from_backup: PathLike | None = None,
+    into: Literal["new", "lost-shards"] | None = None,
+    identity: PathLike | None = None,
+    signers: PathLike | None = None,
+    server: PathLike | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Turn whatever is there into the cluster of the spec, and prove it."""
+    return _call(Command.DEPLOY, spec, locals(), arguments)
+
+
+def restore(
+    spec: Spec = None,
+    *,
+    from_backup: PathLike | None = None,
+    into: Literal["new", "lost-shards", "running"] | None = None,
+    shard: str | None = None,
+    allow: Consents = None,
+    identity: PathLike | None = None,
+    signers: PathLike | None = None,
+    server: PathLike | None = None,
+    restart: bool | None = None,
+    rebalance_primaries: bool | None = None,
+    primary: str | None = None,
+    bandwidth: str | None = None,
+    apt_lock_wait: int | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Bring back the data of a backup. Unlike `cluster`, it refuses to run without `from_backup`."""
+    return _call(Command.RESTORE, spec, locals(), arguments)
+
+
+def verify(spec: Spec = None, *, reports: PathLike | None = None, **arguments: Unpack[GlobalArguments]) -> Result:
+    """Prove the cluster again. Changes nothing but one test key in each shard."""
+    return _call(Command.VERIFY, spec, locals(), arguments)
+
+
+def drift(spec: Spec = None, *, reports: PathLike | None = None, **arguments: Unpack[GlobalArguments]) -> Result:
+    """Compare the spec with files, servers, cluster, kernel and services. Fails if they differ; changes nothing."""
+    return _call(Command.DRIFT, spec, locals(), arguments)
+
+
+def remove(
+    spec: Spec = None,
+    *,
+    allow: Consents = None,
+    confirm_data: str | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Remove what was deployed. Deletes the data only if `confirm_data` is the cluster's name."""
+    return _call(Command.REMOVE, spec, locals(), arguments)
+
+
+def prune(
+    spec: Spec = None, *, keep: int | None = None, reports: PathLike | None = None, **arguments: Unpack[GlobalArguments]
+) -> Result:
+    """Remove unused versions of bundled engines, except the newest `keep`."""
+    return _call(Command.PRUNE, spec, locals(), arguments)
+
+
+def drill(
+    spec: Spec = None,
+    *,
+    drill: Literal["process", "host", "zone"] | None = None,
+    drill_target: str | None = None,
+    confirm_drill: str | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """In staging: break something, and report what clients noticed. `confirm_drill` must be the cluster's name."""
+    return _call(Command.DRILL, spec, locals(), arguments)
+
+
+def backup(
+    spec: Spec = None,
+    *,
+    to: PathLike | None = None,
+    keep: int | None = None,
+    resume: bool | None = None,
+    recipients: PathLike | None = None,
+    signing_key: PathLike | None = None,
+    group: str | None = None,
+    copy_to: str | None = None,
+    via: str | None = None,
+    bandwidth: str | None = None,
+    server: PathLike | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Copy a snapshot of every shard to a new folder below `to`, on the machine that runs pyinfra."""
+    return _call(Command.BACKUP, spec, locals(), arguments)
+
+
+@dataclass
+class _Calls:
+    """The calls of one run of pyinfra. The n-th call of a verb for a cluster is the same call on all hosts."""
+
+    clusters: list[tuple[Spec, tuple[Environment, dict[str, Host]]]] = field(default_factory=list)
+    calls: dict[tuple[Command, str, int], Call] = field(default_factory=dict)
+    made: Counter[tuple[Host, Command, str]] = field(default_factory=Counter)
+    turn: Semaphore = field(default_factory=Semaphore)
+
+
+_CALLS: WeakKeyDictionary[State, _Calls] = WeakKeyDictionary()
+
+
+def _call(command: Command, spec: Spec, options: Mapping[str, object], arguments: Mapping[str, Any]) -> Result:
+    state, host = ctx_state.get(), ctx_host.get()  # type: ignore[no-untyped-call]
+    if state is None or host is None:
+        raise PyinfraError("call the functions of shardwright.deploys in a deploy script, or with add_deploy")
+    line, known = command_line(), _CALLS.setdefault(state, _Calls())
+    environment = None
+    try:
+        with unchanged():
+            with known.turn:  # loading may wait for a program, and other hosts would load it again meanwhile
+                environment, members = _load(known, state, line, spec)
+            request = _request(command, options, state, line)
+            check_confirmations(request, environment.spec)
+            cluster_name = environment.spec.name
+            known.made[host, command, cluster_name] += 1
+            key = (command, cluster_name, known.made[host, command, cluster_name])
+            call = known.calls.setdefault(key, Call(state, line, environment, members, request))
+            if call.request != request or call.environment is not environment:
+                text = f"the spec or the options for {cluster_name} on {host.name} differ from those on other hosts"
+                raise PlanError("option-refused", text, hint="give this function the same values on all hosts")
+            call.add(host, global_arguments.resolve(state, host, arguments))
+    except ShardwrightError as error:
+        if line is None:
+            raise
+        if environment is not None and not line.failed:
+            reports = reports_of(state.inventory.override_data, options)
+            record_refusal(environment, Request(command, line.dry, reports=reports), FrontEnd(), error)
+        line.refuse(error)
+    return Result(call)
+
+
+def _load(known: _Calls, state: State, line: CommandLine | None, spec: Spec) -> tuple[Environment, dict[str, Host]]:
+    if line is not None:
+        line.began = True
+    inventory_path = line.flags["inventory"] if line is not None else None
+    source = dict(spec) if isinstance(spec, Mapping) else spec if spec is None else Path(spec)
+    for other, loaded in known.clusters:
+        if other == source:
+            return loaded
+    if source is None:
+        loaded = default_cluster(state, inventory_path)
+    else:
+        loaded = load_cluster(source, state.inventory, inventory_path)
+    known.clusters.append((source, loaded))
+    return loaded
+
+
+def _request(command: Command, options: Mapping[str, object], state: State, line: CommandLine | None) -> Request:
+    data = state.inventory.override_data
+    if line is not None:
+        line.check_order()
+        line.check_limits(state.inventory)
+    check_names([name for name in data if not _is_users(name, state)], NAMES[command])
+    given = {**options, **data}
+    given["allow"] = [*_listed(options.get("allow")), *_listed(data.get("allow"))]
+    return parse_request(command, given)
+
+
+def _is_users(name: str, state: State) -> bool:
+    """Whether the inventory has data of this name. Then ``--data`` overrides that, and it is no mistyped option."""
+    return name in state.inventory.data or any(
+        name in host.host_data or name in host.group_data for host in state.inventory
+    )
+
+
+def _listed(value: object) -> list[object]:
+    if value is None:
+        return []
+    return list(value) if isinstance(value, list | tuple | set | frozenset) else [value]

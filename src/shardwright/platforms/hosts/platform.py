@@ -9,8 +9,6 @@ from shardwright.adapters.bounded_stream import Connect
 from shardwright.errors import PlanError
 from shardwright.model.drill import DrillTarget
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.placement import PlaceForecast
-from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut, host_findings
@@ -39,7 +37,6 @@ class HostsPlatform:
         brings_files: whether the run updates the files on the hosts that it includes.
         notes: makes the warnings about hosts for the record of the run: none, or `host_notes`.
         compared: returns the differences on the hosts; None if the run doesn't look for them.
-        forecasts: looks at the hosts and returns what a deploy would change there.
         breaks: makes the fault with which a drill breaks hosts; None if this run can't break any.
     """
 
@@ -52,7 +49,6 @@ class HostsPlatform:
     brings_files: bool = False
     notes: Notes = _no_notes
     compared: Callable[[], HostDrift] | None = None
-    forecasts: Callable[[], Iterable[PlaceForecast]] = tuple
     breaks: Callable[[DrillTarget, float], Fault] | None = None
 
     @property
@@ -65,20 +61,9 @@ class HostsPlatform:
         """See `Platform.writes_files`."""
         return self.brings_files and not self.left_out
 
-    def forecast(self) -> Iterable[PlaceForecast]:
-        """See `Platform.forecast`."""
-        return self.forecasts()
-
-    def rewriting(self) -> Iterable[Seat]:
-        """Empty: front ends write the files. Before that, they make the running servers accept the new passwords."""
-        return ()
-
-    def seats(self, progress: Progress) -> Iterable[Seat] | None:  # noqa: ARG002 - the signature of `Platform.seats`
-        """None: `cluster.yml` declares the hosts, and front ends start their servers."""
+    def seats(self) -> Iterable[Seat] | None:
+        """None: `cluster.yml` declares them."""
         return None
-
-    def settle(self, report: Report) -> None:
-        """Does nothing: front ends finish the work on the hosts."""
 
     def findings(self) -> Iterable[Finding]:
         """See `Platform.findings`."""

@@ -16,8 +16,8 @@ from shardwright.platforms.kubernetes.control.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.pods import PodState
 
 
-def fence(api: Api, pods: Mapping[str, PodState], allowed: Collection[str]) -> tuple[str, ...]:
-    """Delete pods whose node does not answer, so that Kubernetes replaces them. Returns the changes as text.
+def pods_to_fence(api: Api, pods: Mapping[str, PodState], allowed: Collection[str]) -> list[PodState]:
+    """The pods whose node does not answer.
 
     Raises:
         PlanError: there are such pods, but `allowed` lacks ``fences-node``.
@@ -34,6 +34,11 @@ def fence(api: Api, pods: Mapping[str, PodState], allowed: Collection[str]) -> t
         hazards.append(Hazard("fences-node", node, text))
     if refusal := missing_consent(hazards, allowed, "to replace pods of a node"):
         raise refusal
+    return held
+
+
+def fence(api: Api, held: Collection[PodState]) -> tuple[str, ...]:
+    """Delete these pods by force, so that Kubernetes replaces them. Returns the changes as text."""
     for pod in held:
         api.delete("Pod", pod.name, pod.uid, gracePeriodSeconds=0)
     return tuple(f"let go of {pod.name} on node {pod.node}, which does not answer" for pod in held)

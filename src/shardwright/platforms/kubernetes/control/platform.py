@@ -23,7 +23,7 @@ from shardwright.platforms.kubernetes.control.apply_manifests import CONSENT, Ob
 from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca, refuse_other_encryption
 from shardwright.platforms.kubernetes.control.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.look_pods import Places
-from shardwright.platforms.kubernetes.control.lost_nodes import fence
+from shardwright.platforms.kubernetes.control.lost_nodes import fence, pods_to_fence
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
 from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, node_drift, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
@@ -73,6 +73,29 @@ _CONFIGURATION = ("ConfigMap", "Secret")
 """The objects that servers read at their start."""
 
 
+@dataclass(frozen=True, slots=True)
+class Rollout:
+    """What a deploy has decided to write, after all of its checks.
+
+    Attributes:
+        pods: the pods before it, by name.
+        claims: the volume claims before it, by name.
+        manifests: all objects, with the surplus pods that may still have data.
+        changes: those that differ.
+        names: the pods to wait for.
+        adopting: the pods that may take over the data of others.
+        fenced: the pods to delete by force.
+    """
+
+    pods: Mapping[str, PodState]
+    claims: Mapping[str, Object]
+    manifests: tuple[Manifest, ...]
+    changes: Sequence[ObjectChange]
+    names: Sequence[str]
+    adopting: Sequence[str]
+    fenced: Sequence[PodState]
+
+
 @dataclass
 class KubernetesPlatform:
     """The pods of a cluster during one run.
@@ -88,8 +111,8 @@ class KubernetesPlatform:
         allowed: the hazards that the user allowed by name.
         places: nodes, zones and addresses of the pods. `seats` fills it in.
         certificates: the certificate of the pods; None without TLS.
-        prepare: prepares the nodes for pods before objects are written. Returns the changes as text.
-        unready: tells what `prepare` would change on the nodes.
+        unready: tells what a deploy would change on the nodes.
+        progress: receives progress events.
     """
 
     spec: ClusterSpec
@@ -102,15 +125,14 @@ class KubernetesPlatform:
     allowed: Collection[str] = ()
     places: Places = field(default_factory=Places)
     certificates: Certificates | None = None
-    prepare: Callable[[], Iterable[str]] = tuple
     unready: Callable[[], Sequence[PlaceForecast]] = tuple
+    progress: Progress = no_progress
     _written: list[ObjectChange | str] = field(default_factory=list)
     _brought: tuple[Manifest, ...] = ()
     _named: Collection[str] = ()
     _appendonly: str = ""
     _volumes: tuple[Finding, ...] = ()
     _refreshed: dict[str, str] = field(default_factory=dict)
-    _progress: Progress = no_progress
 
     @property
     def connect(self) -> Connect | None:
@@ -169,28 +191,17 @@ class KubernetesPlatform:
         return self.places.seats
 
     def rewriting(self) -> tuple[Seat, ...]:
-        """See `Platform.rewriting`. Leaves out servers without a Service, because they can't be reached."""
-        found = tuple(s for s in self._look_running() if s.name in self.places.endpoints) if self.creates_pods else ()
+        """The running servers, if their configuration changes. Those without a Service can't be reached."""
+        found = tuple(s for s in self._look_running() if s.name in self.places.endpoints)
         if not found:
             return ()
-        refuse_other_mode(self.spec, read_claims(self.api, self.spec))
-        self._remember_lines()
         wanted = self._manifests(wanted_members(self.spec))
         return found if compare(self.api, (m for m in wanted if m.kind in _CONFIGURATION), self.allowed) else ()
 
-    def seats(self, progress: Progress) -> tuple[Seat, ...] | None:
-        """See `Platform.seats`.
-
-        Raises:
-            ShardwrightError: the API server rejects a request, or pods do not run.
-        """
-        self._progress = progress
+    def seats(self) -> tuple[Seat, ...] | None:
+        """See `Platform.seats`."""
         pods = read_pods(self.api, self.spec.name)
-        if self.creates_pods:
-            existed, pods = bool(pods), self._bring(pods)
-            if existed:  # an earlier run may have ended right after it wrote the configuration
-                self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
-        elif not pods:
+        if not pods:
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
         self.places.look(self.api, self.spec, pods)
@@ -200,9 +211,7 @@ class KubernetesPlatform:
         return *self.places.seats, *(replace(seat, host="", zone="") for seat in absent)
 
     def settle(self, report: Report) -> None:
-        """See `Platform.settle`. Deletes pods that no longer have any data, and their Services. Keeps their volumes."""
-        if not self.creates_pods or not report.healthy:
-            return
+        """After the proof, delete pods that no longer have any data, and their Services. Keeps their volumes."""
         wanted = self._manifests(wanted_members(self.spec))
         if self._appendonly:
             self._write(m for m in wanted if m.kind == "ConfigMap")
@@ -237,8 +246,8 @@ class KubernetesPlatform:
         found = {kind: self.api.objects(kind, selector(self.spec.name)) for kind in kinds}
         return tuple(f"{kind} {one['metadata']['name']}" for kind, ones in found.items() for one in ones)
 
-    def forecast(self) -> Iterable[PlaceForecast]:
-        """See `Platform.forecast`. Lists the changes on nodes, and the objects that would be written."""
+    def forecast(self) -> tuple[PlaceForecast, ...]:
+        """The changes on nodes, and the objects that a deploy would write."""
         changes = compare(self.api, self._wanted(), (CONSENT,))
         return *self.unready(), PlaceForecast(self.api.namespace, tuple(map(str, changes)))
 
@@ -282,12 +291,17 @@ class KubernetesPlatform:
     @property
     def _wait(self) -> PodWait:
         def tell(detail: str, done: int, total: int) -> None:
-            self._progress(ProgressEvent(Moment.WAITING, "pods", detail, done, total))
+            self.progress(ProgressEvent(Moment.WAITING, "pods", detail, done, total))
 
         return PodWait(self.api, self.clock, self.spec.name, tell)
 
-    def _bring(self, pods: dict[str, PodState]) -> dict[str, PodState]:
-        """Update the nodes and the objects, unless any is refused. Then wait for the pods."""
+    def inspect(self) -> Rollout:
+        """Decide what a deploy writes. Changes nothing.
+
+        Raises:
+            ShardwrightError: the deploy is refused, or the API server rejects a request.
+        """
+        pods = read_pods(self.api, self.spec.name)
         claims = read_claims(self.api, self.spec)
         refuse_other_mode(self.spec, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
@@ -303,28 +317,41 @@ class KubernetesPlatform:
             # `settle` writes these at the end. Check now whether that is allowed, before anything is written.
             wanted = self._manifests(wanted_members(self.spec))
             compare(self.api, (m for m in wanted if m.kind == "StatefulSet"), self.allowed)
-        made = self._brought = self._manifests(members, self._appendonly)
+        made = self._manifests(members, self._appendonly)
         names = self._pod_names
         if all(pod.leaving for pod in pods.values()):  # after a removal, surplus pods start, too
             names = [f"{set_name(self.spec.name, shard)}-{n}" for shard in members for n in range(members[shard])]
         adopting = adopting_pods(names, pods, self.allowed)
         objects = (*resized_claims(self.spec, claims), *with_volume_consent(made, adopting))
         changes = compare(self.api, objects, self.allowed)
-        self._written += fence(self.api, pods, self.allowed)
-        self._written += self.prepare()
-        self._written += label_unused(self.api, claims, self._pod_names, add=False)
-        self._apply(changes)
+        return Rollout(pods, claims, made, changes, names, adopting, pods_to_fence(self.api, pods, self.allowed))
+
+    def prepare(self, rollout: Rollout, prepare_nodes: Callable[[], Iterable[str]]) -> None:
+        """Update the nodes and the objects, and wait for the pods. `prepare_nodes` returns its changes as text.
+
+        Raises:
+            ShardwrightError: the API server rejects a request, or pods do not run.
+        """
+        self._brought = rollout.manifests
+        self._written += fence(self.api, rollout.fenced)
+        self._written += prepare_nodes()
+        self._written += label_unused(self.api, rollout.claims, self._pod_names, add=False)
+        self._apply(rollout.changes)
         try:
-            self._wait.until_observed()
-            for name in pods.keys() & adopting:  # only a new pod reads the consent at once
-                self.api.delete("Pod", name, pods[name].uid)
-            pods = self._wait.until_running(names, checked=bool(claims))
-            if claims or all(map(has_new_volume, read_claims(self.api, self.spec).values())):
-                return pods
-            return self._wait.until_running(names, checked=True)
+            self._await_pods(rollout)
         finally:
-            if adopting:
-                self._write(m for m in made if m.kind == "ConfigMap")
+            if rollout.adopting:
+                self._write(m for m in rollout.manifests if m.kind == "ConfigMap")
+        if rollout.pods:  # an earlier run may have ended right after it wrote the configuration
+            self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
+
+    def _await_pods(self, rollout: Rollout) -> None:
+        self._wait.until_observed()
+        for name in rollout.pods.keys() & rollout.adopting:  # only a new pod reads the consent at once
+            self.api.delete("Pod", name, rollout.pods[name].uid)
+        self._wait.until_running(rollout.names, checked=bool(rollout.claims))
+        if not rollout.claims and not all(map(has_new_volume, read_claims(self.api, self.spec).values())):
+            self._wait.until_running(rollout.names, checked=True)
 
     def _manifests(self, members: Mapping[str, int], appendonly: str = "") -> tuple[Manifest, ...]:
         own = self._own_certificates
@@ -375,14 +402,14 @@ class KubernetesPlatform:
 
     def _apply(self, changes: Sequence[ObjectChange]) -> None:
         if changes:
-            self._progress(ProgressEvent(Moment.STARTED, "objects", f"{len(changes)} to write"))
+            self.progress(ProgressEvent(Moment.STARTED, "objects", f"{len(changes)} to write"))
             write(self.api, self.clock, changes, self.allowed)
             self._written += changes
             if any(change.fields and change.manifest.kind in _CONFIGURATION for change in changes):
                 self._refresh_files()
-            self._progress(ProgressEvent(Moment.FINISHED, "objects"))
+            self.progress(ProgressEvent(Moment.FINISHED, "objects"))
 
     def _refresh_files(self) -> Collection[str]:
-        found = refresh_files(self.api, self.clock, self.spec.name, PodStreams(self.api).output, self._progress)
+        found = refresh_files(self.api, self.clock, self.spec.name, PodStreams(self.api).output, self.progress)
         self._refreshed |= found
         return found

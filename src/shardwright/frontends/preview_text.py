@@ -1,4 +1,4 @@
-"""The output of `shardwright plan`: placement before the first deploy, changes on hosts, plan for the servers."""
+"""A preview as text and as data: placement before the first deploy, changes on hosts, plan for the servers."""
 
 from __future__ import annotations
 
@@ -21,11 +21,13 @@ if TYPE_CHECKING:
 
 def preview_text(seen: Preview, *, full: bool = False) -> str:
     """The preview as text. `full` lists every change and every step."""
-    parts = [placement_text(seen.placement)] if _is_first(seen) else []
+    parts = [placement_text(seen.placement)] if _is_first(seen) and not seen.restores else []
     told = seen.error is not None  # the error lists refusals and unreachable hosts
     shown = [place for place in seen.places if place.changes or not (told or place.settled)]
     if shown:
         parts.append(hosts_text(shown, full=full))
+    if seen.restores:
+        return "\n".join(parts)
     if seen.servers is not None and seen.servers.made.empty and not _settled(seen):
         parts.append("the cluster needs no other steps\n")
     elif seen.servers is not None:
@@ -57,6 +59,6 @@ def _settled(seen: Preview) -> bool:
 def _is_first(seen: Preview) -> bool:
     """Whether the deployment does not exist yet: no server runs, or none has slots."""
     if seen.servers is None:
-        return not seen.silent
+        return not seen.silent and (seen.error is None or any(place.changes for place in seen.places))
     shards = {placed.shard for placed in seen.placement.servers if placed.shard}
     return sum(isinstance(step, AddSlots) for step in seen.servers.made.steps) >= len(shards)

@@ -1,4 +1,4 @@
-"""What pyinfra is spared changes nothing but the time: asked in processes of their own, as pyinfra changes its process."""
+"""What shardwright changes in the process of pyinfra. Each test has a process of its own."""
 
 from __future__ import annotations
 
@@ -9,30 +9,6 @@ from pathlib import Path
 
 import pytest
 
-ORDERS = """
-from types import SimpleNamespace
-from pyinfra.api import arguments, util
-from shardwright.frontends.pyinfra import pyinfra_speedups
-
-state = SimpleNamespace(current_deploy_filename=__file__, current_op_file_number=0)
-
-def inner():
-    return (
-        util.get_operation_order_from_stack(state)
-    )
-
-def both():
-    found = []
-    for before in (lambda: None, pyinfra_speedups.speed_up):
-        before()
-        found.append((inner(), list(arguments.all_global_arguments())))
-    return found
-
-full, spared = both()
-assert full == spared, (full, spared)
-assert len(full[0]) == 3, full
-assert full[1], full
-"""
 LOADED = """import sys
 sys.dont_write_bytecode = True
 import shardwright.frontends.pyinfra
@@ -44,12 +20,6 @@ def python(*words: str, **env: str) -> None:
     given = {name: text for name, text in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"} | env
     done = subprocess.run([sys.executable, *words], capture_output=True, text=True, timeout=120, check=False, env=given)
     assert done.returncode == 0, done.stderr
-
-
-def test_operations_keep_their_order_and_arguments(tmp_path: Path) -> None:
-    script = tmp_path / "deploy.py"
-    script.write_text(ORDERS, encoding="utf-8")
-    python(str(script))
 
 
 @pytest.mark.parametrize(("options", "kept"), [((), True), (("-B",), False)])

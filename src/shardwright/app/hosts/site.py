@@ -1,0 +1,307 @@
+"""`HostSite`: the `Site` of a cluster on hosts. It works on all hosts at the same time, one batch a round trip."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from typing import TYPE_CHECKING
+
+from shardwright.app.environment import Environment
+from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.hosts.configure_host import apply_changes, inspect_host
+from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
+from shardwright.app.session import Session
+from shardwright.errors import ShardwrightError, merged
+from shardwright.model.consent import missing_consent
+from shardwright.model.drill import DrillTarget
+from shardwright.model.placement import PlaceForecast
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.run import Command
+from shardwright.model.seat import Seat
+from shardwright.model.wording import count
+from shardwright.platforms.hosts.blueprint.paths import HostPaths
+from shardwright.platforms.hosts.changes import batch_limits
+from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program
+from shardwright.platforms.hosts.changes.removal import (
+    Removal,
+    leftovers,
+    removals,
+    running_servers,
+    unused_certificates,
+)
+from shardwright.platforms.hosts.control.bus_prober import ShellProber
+from shardwright.platforms.hosts.control.compare import compare, merged_drift
+from shardwright.platforms.hosts.control.connections import Connections
+from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
+from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.lock import ClusterLock
+from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
+from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state.data_directories import instances_with_data
+from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
+from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
+from shardwright.ports import Fault
+from shardwright.spec.model import HostSpec
+
+if TYPE_CHECKING:
+    from shardwright.app.run import FrontEnd
+    from shardwright.platforms.hosts.control.seed_files import SeedFiles
+
+SUPPLIABLE = frozenset(
+    {
+        "address-not-there",
+        "disk-full",
+        "distribution-service-running",
+        "no-systemd",
+        "open-files-low",
+        "openssl-missing",
+        "package-held",
+        "package-pinned",
+        "path-in-the-way",
+        "port-taken",
+        "read-only",
+    }
+)
+"""Refusals of a host that the user's own steps before a deploy may remove."""
+
+
+@contextmanager
+def open_hosts(environment: Environment, front_end: FrontEnd, *, lock: bool) -> Iterator[HostSite]:
+    """Provide the site until the run is over. It uses the front end's connections, or logs in by itself."""
+    given = front_end.connections
+    with nullcontext(given) if given is not None else open_connections(environment.spec.hosts) as connections:
+        yield HostSite(environment, front_end, connections, lock=lock)
+
+
+class HostSite:
+    """See `Site`.
+
+    Attributes:
+        inspections: what the run knows of each host of the spec.
+        included: those of the hosts that take part.
+        access: inspects and changes a host.
+        platform: reaches the servers on these hosts.
+    """
+
+    def __init__(self, environment: Environment, front_end: FrontEnd, connections: Connections, *, lock: bool) -> None:
+        spec, names = environment.spec, front_end.hosts
+        self.inspections = [HostInspection(host) for host in spec.hosts]
+        self.included = [host for host in self.inspections if names is None or host.spec.name in names]
+        self._unsettled = front_end.unsettled
+        self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
+        self._shell = HostShell(connections, self._left_out)
+        self._warned = False
+        self.access = HostAccess(spec, environment.blueprints, self._shell)
+        trust = HostPaths.trust_of(spec)
+        self.platform = HostsPlatform(
+            connect=through_hosts(spec, connections),
+            lock=ClusterLock(spec, connections) if lock else None,
+            prober=ShellProber(spec.hosts, environment.addresses, self._shell, self._bus_not_probed, trust),
+            supervisor=HostsSupervisor(self._shell, self._observed),
+            told=lambda: [host.summary for host in self.inspections],
+            limited=front_end.left_out,
+            brings_files=True,
+            notes=host_notes,
+            compared=lambda: merged_drift(self.inspections),
+            breaks=self._fault,
+        )
+
+    def look(self, session: Session) -> None:
+        """See `Site.look`."""
+
+        def look(host: HostInspection) -> Iterable[ShardwrightError]:
+            if session.request.command is Command.VERIFY:
+                return inspect_host(session, self.access, host, needs_consent=False)
+            self.access.look(host)
+            blueprint, state = host.blueprint_and_state
+            if blueprint.user is not None and state.uid != 0:
+                return (preflight.no_root(host.spec, state),)
+            if session.request.command is Command.DRIFT:
+                compare(host, self._shell)
+            return ()
+
+        self.on_each(look)
+
+    def inspect(self, session: Session) -> None:
+        """See `Site.inspect`. If anything is to be changed, the hosts' warnings come before that."""
+        self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
+        if not self._warned and any(host.changes_wanted for host in self.included):
+            self._warned = True
+            for line in warning_lines(host.summary for host in self.included):
+                session.warn(line)
+
+    def forecast(self, session: Session) -> tuple[PlaceForecast, ...]:
+        """See `Site.forecast`."""
+        return tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
+
+    def _forecast(self, session: Session, host: HostInspection) -> PlaceForecast:
+        name, allow = host.spec.name, session.request.allow
+        try:
+            errors = inspect_host(session, self.access, host, needs_consent=True)
+        except ShardwrightError as error:
+            return PlaceForecast(name, unseen=error)
+        doubts = [error for error in errors if name in self._unsettled and error.code in SUPPLIABLE]
+        refusals = [error for error in errors if error not in doubts]
+        if any(error.code != "hazard-not-allowed" for error in refusals):
+            return PlaceForecast(name, refusals=tuple(refusals))
+        if doubts:
+            refusals += self.access.missing_consents(host, allow)
+        self.access.judge(host)
+        wanted = host.wanted().changes
+        try:
+            nodes_conf_copies.check_restores(host.spec, wanted, session.environment.servers, session.transport, allow)
+        except ShardwrightError as error:
+            refusals.append(error)
+        changes = [change.text for change in wanted]
+        if waiting := awaits_program(*host.blueprint_and_state):  # first: it affects clients, and long lists are cut
+            changes.insert(0, f"restart {', '.join(waiting)} with the new program at the end, one host at a time")
+        warnings = [f"{text} [{code}]" for text, code in host.warnings.items()]
+        warnings += [f"unless your earlier steps change that, the run stops: {e.message} [{e.code}]" for e in doubts]
+        return PlaceForecast(name, tuple(changes), tuple(refusals), warnings=tuple(warnings))
+
+    def rewriting(self, session: Session) -> tuple[Seat, ...]:
+        """See `Site.rewriting`."""
+        if not check_passwords.config_changes(self.inspections):
+            return ()
+        return check_passwords.running_seats(self.inspections, session.environment.servers)
+
+    def prepare(self, session: Session) -> None:
+        """See `Site.prepare`."""
+        for stage in Stage:
+            self.change(session, stage.value, lambda host, stage=stage: host.wanted().of(stage))  # type: ignore[misc]
+
+    def finish(self, session: Session) -> None:
+        """See `Site.finish`. A run that leaves hosts out does not switch TLS off, so it keeps the certificates."""
+        proof = session.proof
+        assert proof is not None
+
+        def copies(host: HostInspection) -> Sequence[Change]:
+            return nodes_conf_copies.copy_changes(*host.blueprint_and_state, proof.identities, changed=proof.changed)
+
+        def deferred_files(host: HostInspection) -> Sequence[Change]:
+            """The files of servers whose persistence was switched while they ran."""
+            if not host.deferred:
+                return ()
+            self.access.look(host)
+            return host.wanted(settled=True).of(Stage.FILES)
+
+        self.change(session, "Back up nodes.conf", copies)
+        if not self._left_out:
+            self.change(session, "Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))
+        self.change(session, "Finish configuration", deferred_files)
+
+    def data(self, session: Session) -> tuple[str, bool]:  # noqa: ARG002 - as in `Site`
+        """See `Site.data`."""
+        seen = [host.blueprint_and_state for host in self.included]
+        full = [instance for blueprint, state in seen for instance in instances_with_data(blueprint, state)]
+        found = f"{count(len(full), 'server')} run or have data, such as {full[0].name}" if full else ""
+        return found, any(state.restoring for _, state in seen)
+
+    def seed_files(self, session: Session) -> SeedFiles:
+        """See `Site.seed_files`."""
+        from shardwright.platforms.hosts.control.seed_files import SeedFiles  # only restores need its imports
+
+        return SeedFiles(self.access, self.included, self._shell.upload, session.require_lock)
+
+    def use(self, session: Session, environment: Environment) -> None:
+        """See `Site.use`."""
+        self.access = HostAccess(environment.spec, environment.blueprints, self._shell)
+        session.use(environment, self.platform)
+
+    def remove(self, session: Session) -> None:
+        """See `Site.remove`."""
+        with_data = session.request.confirm_data is not None
+        self.look(session)
+        self.on_each(lambda host: self._removal_refusals(session, host))
+
+        def batch(stage: Removal) -> Callable[[HostInspection], Sequence[Change]]:
+            return lambda host: [
+                c for c in removals(*host.blueprint_and_state, with_data=with_data) if c.stage is stage
+            ]
+
+        for stage in Removal:
+            self.change(session, stage.value, batch(stage))
+        if self._left_out:
+            text = f"not part of {self.platform.limited.of}, so nothing was removed there: {', '.join(self._left_out)}"
+            self.included[0].warn("host-left-out", text)
+        if not session.request.dry:
+            for host in self.included:
+                left = leftovers(*host.blueprint_and_state, with_data=with_data, removed=bool(host.changes))
+                session.notes += [f"{host.spec.name}: {text}" for text in left]
+
+    def _removal_refusals(self, session: Session, host: HostInspection) -> Iterable[ShardwrightError]:
+        if errors := removal_refusals(host.spec, *host.blueprint_and_state):
+            return errors
+        if session.request.confirm_data is not None:  # then running servers are no hazard
+            return ()
+        hazards = tuple(running_servers(*host.blueprint_and_state))
+        refusal = missing_consent(hazards, session.request.allow, f"{subject(host.spec)}: the removal")
+        return (refusal,) if refusal is not None else ()
+
+    def change(self, session: Session, title: str, wanted: Callable[[HostInspection], Sequence[Change]]) -> None:
+        """Make one batch of changes on each host. A dry run adds them to the session's notes instead.
+
+        Raises:
+            ShardwrightError: the errors of all hosts, after each has ended its batch.
+        """
+        batches: dict[str, Sequence[Change]] = {}
+
+        def decide(host: HostInspection) -> Iterable[ShardwrightError]:
+            batches[host.spec.name] = wanted(host)
+            return ()
+
+        def carry_out(host: HostInspection) -> Iterable[ShardwrightError]:
+            before = len(host.changes)
+            try:
+                apply_changes(session, self.access, host, batches[host.spec.name])
+            finally:
+                if done := host.changes[before:]:
+                    detail = f"{host.spec.name}: {batch_limits.summary(done)}"
+                    session.progress(ProgressEvent(Moment.WAITING, title, detail))
+            return ()
+
+        self.on_each(decide)
+        hosts = [host for host in self.included if batches[host.spec.name]]
+        if session.request.dry:
+            session.notes += [f"{h.spec.name}: would {change.text}" for h in hosts for change in batches[h.spec.name]]
+            session.pending = session.pending or bool(hosts)
+        elif hosts:
+            session.progress(ProgressEvent(Moment.STARTED, title, count(len(hosts), "host")))
+            self.on_each(carry_out, hosts)
+            session.progress(ProgressEvent(Moment.FINISHED, title))
+
+    def on_each(
+        self,
+        work: Callable[[HostInspection], Iterable[ShardwrightError]],
+        hosts: Sequence[HostInspection] | None = None,
+    ) -> None:
+        """Do `work` on these hosts, or on all that take part. It returns errors, or raises one.
+
+        Raises:
+            ShardwrightError: the errors of all hosts, in the order of the spec.
+        """
+
+        def errors_of(host: HostInspection) -> tuple[ShardwrightError, ...]:
+            try:
+                return tuple(work(host))
+            except ShardwrightError as error:
+                return (error,)
+
+        results = run_parallel(errors_of, self.included if hosts is None else hosts)
+        if errors := [error for result in results for error in result]:
+            raise merged(errors, subject="checks or changes")
+
+    def _observed(self) -> tuple[ObservedHost, ...]:
+        """The last inspection of each host. With these, a run without restarts needs no extra round trip."""
+        return tuple(ObservedHost(host.spec, *host.seen) for host in self.inspections if host.seen is not None)
+
+    def _bus_not_probed(self, spec: HostSpec, text: str) -> None:
+        next(host for host in self.inspections if host.spec.name == spec.name).warn("bus-not-probed", text)
+
+    def _fault(self, target: DrillTarget, seconds: float) -> Fault:
+        from shardwright.platforms.hosts.control.host_fault import HostFault  # only drills need its imports
+
+        return HostFault(target, seconds, self.inspections, self.access.spec, self._shell)

@@ -1,0 +1,193 @@
+"""`PodSite`: the `Site` of a cluster on Kubernetes, reached through the API server."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from shardwright.adapters.clock import RealClock
+from shardwright.app.environment import Environment
+from shardwright.app.kubernetes.nodes import ready_nodes, unready_nodes, with_engine_image
+from shardwright.app.request import Request
+from shardwright.app.session import Session
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.certificates import Certificates
+from shardwright.model.consent import missing_consent
+from shardwright.model.placement import PlaceForecast
+from shardwright.model.plan import Hazard
+from shardwright.model.progress import Progress
+from shardwright.model.run import Command
+from shardwright.model.seat import Seat
+from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.kubeconfig import login
+from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.restores import is_closed
+from shardwright.platforms.kubernetes.control.secrets import secret_fields
+from shardwright.platforms.kubernetes.control.volumes import read_claims
+from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.nodes import NodeImage
+from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.spec.model import ClusterSpec
+
+if TYPE_CHECKING:
+    from shardwright.platforms.hosts.control.connections import Connections
+
+_ASK_FOR_RESTARTS = (Command.DEPLOY, Command.PLAN, Command.BACKUP, Command.RESTORE)
+
+
+@contextmanager
+def open_pods(
+    environment: Environment, request: Request, nodes: Connections | None, progress: Progress, *, lock: bool
+) -> Iterator[PodSite]:
+    """Provide the site until the run is over.
+
+    Args:
+        environment: the environment as loaded.
+        request: what the run does.
+        nodes: the front end's connections to the nodes; None: the run logs in by itself.
+        progress: receives progress events.
+        lock: whether the run takes the cluster's lock.
+
+    Raises:
+        ShardwrightError: Kubernetes can't be reached, or the certificates would not work.
+    """
+    environment, image = with_engine_image(environment)
+    spec, clock, command = environment.spec, RealClock(), request.command
+    kube = pods_of(spec)
+    api = Api(partial(login, kube.kubeconfig, kube.context), kube.namespace, clock)
+    try:
+        connects = command is not Command.REMOVE  # a removal must work without certificates
+        if connects and spec.tls is not None and spec.tls.secret:
+            environment = replace(environment, in_secret=_certificates_in_secret(spec, spec.tls.secret, api))
+        platform = KubernetesPlatform(
+            spec,
+            api,
+            clock,
+            next(iter(environment.mode.processes.values())),
+            locks=lock,
+            restarts=command in _ASK_FOR_RESTARTS or (command is Command.APPLY and request.restart),
+            creates_pods=command is Command.DEPLOY and not request.dry,
+            allowed=request.allow,
+            certificates=environment.certificates if connects else None,
+            unready=lambda: unready_nodes(spec, image, nodes),
+            progress=progress,
+        )
+        yield PodSite(replace(environment, places=platform.places), platform, image, nodes)
+    finally:
+        api.close()
+
+
+@dataclass
+class PodSite:
+    """See `Site`. `image` is that of the bundled engine; None if `cluster.yml` names another."""
+
+    environment: Environment
+    platform: KubernetesPlatform
+    image: NodeImage | None
+    nodes: Connections | None
+    _rollout: Rollout | None = None
+
+    def look(self, session: Session) -> None:
+        """Does nothing: the platform asks the API server whenever it needs to."""
+
+    def inspect(self, session: Session) -> None:  # noqa: ARG002 - as in `Site`
+        """See `Site.inspect`."""
+        self._rollout = self.platform.inspect()
+
+    def forecast(self, session: Session) -> tuple[PlaceForecast, ...]:
+        """See `Site.forecast`."""
+        try:
+            self.inspect(session)
+        except PlanError as refusal:
+            try:
+                *nodes, objects = self.platform.forecast()
+            except ShardwrightError:  # the refusal explains it
+                nodes, objects = [], PlaceForecast(self.platform.api.namespace)
+            return (*nodes, replace(objects, refusals=(refusal,)))
+        return self.platform.forecast()
+
+    def rewriting(self, session: Session) -> tuple[Seat, ...]:
+        """See `Site.rewriting`. Servers that `cluster.yml` no longer declares still hold data, so they count."""
+        running = self.platform.rewriting()
+        if running:
+            servers = session.environment.servers
+            seats = tuple(dict.fromkeys((*servers.nodes, *servers.spares, *running)))
+            session.environment = replace(session.environment, seats=seats)
+        return running
+
+    def prepare(self, session: Session) -> None:
+        """See `Site.prepare`."""
+        assert self._rollout is not None
+        spec, api = session.environment.spec, self.platform.api
+        self.platform.prepare(self._rollout, lambda: ready_nodes(spec, self.image, api, self.nodes))
+
+    def finish(self, session: Session) -> None:
+        """See `Site.finish`."""
+        assert session.proof is not None
+        self.platform.settle(session.proof.report)
+
+    def data(self, session: Session) -> tuple[str, bool]:
+        """See `Site.data`."""
+        spec, api = session.environment.spec, self.platform.api
+        claims = read_claims(api, spec)
+        if not claims:
+            return "", False
+        self.platform.running()  # finds their addresses
+        return f"there are {len(claims)} volume claims, such as {min(claims)}", is_closed(api, spec.name)
+
+    def seed_files(self, session: Session) -> None:  # noqa: ARG002 - as in `Site`
+        """None: shardwright writes no files to volumes."""
+        return
+
+    def use(self, session: Session, environment: Environment) -> None:
+        """See `Site.use`."""
+        processes = next(iter(environment.mode.processes.values()))
+        self.platform = replace(self.platform, spec=environment.spec, processes=processes)
+        session.use(environment, self.platform)
+
+    def remove(self, session: Session) -> None:
+        """See `Site.remove`."""
+        request, name = session.request, session.environment.spec.name
+        with_data = request.confirm_data is not None
+        if not with_data:
+            self._require_consent(session)
+        if request.dry:
+            objects = self.platform.objects(with_data=with_data)
+            session.notes += [f"would delete {text}" for text in objects] or ["There is nothing to remove."]
+            session.pending = bool(objects)
+            return
+        self.platform.remove(with_data=with_data)
+        session.notes += [text for _, text in self.platform.changes()] or ["There was nothing to remove."]
+        if with_data:
+            session.notes.append(
+                "Volumes with the reclaimPolicy Retain still have their data. To find them: kubectl get pv"
+            )
+        else:
+            session.notes.append(f"Volumes and their data stay; to delete them: --data confirm_data={name}")
+
+    def _require_consent(self, session: Session) -> None:
+        spec, running = session.environment.spec, self.platform.running()
+        if not running:
+            return
+        names = ", ".join(seat.name for seat in running)
+        text = f"the removal would stop servers of {spec.name} that may serve clients: {names}"
+        if not (spec.persistence.aof or spec.persistence.save):
+            hint = f"to delete them anyway: --data confirm_data={spec.name}"
+            raise PlanError("confirmation-differs", f"{text}; their keys are only in memory", hint=hint)
+        if refusal := missing_consent((Hazard("stops-servers", names, text),), session.request.allow, "the removal"):
+            raise refusal
+
+
+def _certificates_in_secret(spec: ClusterSpec, name: str, api: Api) -> Certificates:
+    """Read the Secret that `tls.secret` names.
+
+    Raises:
+        SpecError: it is missing, or its certificate would not work.
+    """
+    from shardwright.adapters.certificate_files import certificates_in_secret  # slow to import, and rarely needed
+
+    texts = {field: value.decode("utf-8", "replace") for field, value in secret_fields(api, name).items()}
+    return certificates_in_secret(spec, texts, [seat.name for seat in declared_seats(spec)])

@@ -1,0 +1,248 @@
+"""`Request`: a verb and every option of a run. All front ends make it with `parse_request`.
+
+An option has one name: it is a flag of the command line, a name of ``--data``, an argument of the Python function and
+a variable of the role. A consent permits; it never chooses what is done. The one exception is kept for released
+command lines: see `_kind_of_restore`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from shardwright.app.run_options import read_bandwidth, read_consents, read_seconds, read_switch
+from shardwright.errors import PlanError, unchanged
+from shardwright.model.drill import DrillKind
+from shardwright.model.run import Command
+
+if TYPE_CHECKING:
+    from shardwright.spec.model import ClusterSpec
+
+
+class Into(StrEnum):
+    """Where a restore puts the data of a backup."""
+
+    NEW = "new"
+    LOST_SHARDS = "lost-shards"
+    RUNNING = "running"
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """What the user asks for, in addition to the spec. `OPTIONS` explains the fields.
+
+    Attributes:
+        command: the verb. A restore that also deploys is a `Command.DEPLOY` with `from_backup`.
+        dry: whether to only show what would be done.
+        remount: whether a restore first repairs stale NFS mounts.
+    """
+
+    command: Command
+    dry: bool = False
+    allow: tuple[str, ...] = ()
+    reports: Path = Path("reports")
+    plan: Path | None = None
+    out: Path | None = None
+    restart: bool = True
+    rebalance_primaries: bool = False
+    primary: str = ""
+    bandwidth: float | None = None
+    apt_lock_wait: int = 120
+    from_backup: Path | None = None
+    into: Into | None = None
+    shard: str = ""
+    remount: bool = False
+    identity: Path | None = None
+    signers: Path | None = None
+    server: Path | None = None
+    confirm_data: str | None = None
+    keep: int | None = None
+    drill: DrillKind = DrillKind.PROCESS
+    drill_target: str = ""
+    confirm_drill: str | None = None
+    to: Path | None = None
+    resume: bool = False
+    recipients: Path | None = None
+    signing_key: Path | None = None
+    group: str = ""
+    copy_to: str = ""
+    via: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Option:
+    """One option: how to read its value, the word that stands for the value in help texts, and what it means.
+
+    `metavar` is empty for a switch.
+    """
+
+    read: Callable[[str, object], Any]
+    metavar: str
+    help: str
+
+
+def _text(_: str, value: object) -> str:
+    return str(value)
+
+
+def _path(name: str, value: object) -> Path:
+    if not str(value):  # an unset variable of the shell; the working directory was hardly meant
+        raise PlanError("option-refused", f"{name} is empty, wanted a path", hint=f"--data {name}=PATH")
+    return Path(str(value)).expanduser()
+
+
+def _consents(_: str, value: object) -> tuple[str, ...]:
+    items = value if isinstance(value, list | tuple | set | frozenset) else [value]
+    return read_consents(word for item in items for word in str(item).split(","))
+
+
+def _bandwidth(_: str, value: object) -> float:
+    return read_bandwidth(str(value))
+
+
+def _keep(_: str, value: object) -> int:
+    text = str(value)
+    if not (text.isascii() and text.isdecimal()):
+        raise PlanError("keep-invalid", f"keep is {text!r}, wanted a number", hint="--data keep=1")
+    return int(text)
+
+
+def _drill(_: str, value: object) -> DrillKind:
+    if value not in list(DrillKind):
+        raise PlanError("drill-kind-unknown", f"drill is {str(value)!r}", hint=f"one of: {', '.join(DrillKind)}")
+    return DrillKind(str(value))
+
+
+def _into(_: str, value: object) -> Into:
+    if value not in list(Into):
+        raise PlanError("option-refused", f"into is {str(value)!r}", hint=f"one of: {', '.join(Into)}")
+    return Into(str(value))
+
+
+OPTIONS: Mapping[str, Option] = {
+    "allow": Option(_consents, "HAZARD", "Allow this hazard. May be repeated."),
+    "reports": Option(_path, "DIR", "Directory of the reports. Default: reports."),
+    "plan": Option(_path, "FILE", "Carry out the plan in this file, which plan --out wrote."),
+    "out": Option(_path, "FILE", "Save the plan, for deploy --plan or apply --plan."),
+    "restart": Option(read_switch, "", "Whether to restart servers that need it, if that is safe."),
+    "rebalance_primaries": Option(
+        read_switch, "", "Spread primaries evenly over zones, racks and hosts, by manual failovers."
+    ),
+    "primary": Option(_text, "SERVER", "With Sentinels: make this server the primary, by a planned failover."),
+    "bandwidth": Option(_bandwidth, "SIZE", "Limit for the data that is moved, in bytes per second: 50mb."),
+    "apt_lock_wait": Option(read_seconds, "SECONDS", "Wait so long while another process installs packages."),
+    "from_backup": Option(_path, "DIR", "Restore this backup, or the newest one in this directory."),
+    "into": Option(_into, "KIND", "What gets the data: new (a cluster without data), lost-shards, or running."),
+    "shard": Option(_text, "NAME", "Write only the keys of this shard that the running cluster lacks."),
+    "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
+    "signers": Option(_path, "FILE", "Refuse a backup that none of these ssh keys has signed."),
+    "server": Option(_path, "FILE", "Server program on this machine that reads snapshots. Default: the bundled one."),
+    "confirm_data": Option(_text, "NAME", "The cluster's name, to delete its data, too."),
+    "keep": Option(_keep, "N", "How many backups, or unused versions of the engine, stay."),
+    "drill": Option(_drill, "KIND", "What to break: process, host or zone. Default: process."),
+    "drill_target": Option(_text, "NAME", "Which one to break. Default: the one with the most primaries."),
+    "confirm_drill": Option(_text, "NAME", "The cluster's name, to confirm the drill."),
+    "to": Option(_path, "DIR", "Directory of the backups."),
+    "resume": Option(read_switch, "", "Complete the last backup, if it was interrupted."),
+    "recipients": Option(_path, "FILE", "Encrypt with age for the public keys in this file."),
+    "signing_key": Option(_path, "FILE", "Sign the manifest with this private ssh key."),
+    "group": Option(_text, "NAME", "Let this group read the backup."),
+    "copy_to": Option(_text, "PLACE", "Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH."),
+    "via": Option(_text, "HOST", "This host makes the copy. PLACE may be its backup directory."),
+}
+
+_SERVERS = ("allow", "plan", "restart", "rebalance_primaries", "primary", "bandwidth", "reports")
+_BACKUP_FILES = ("identity", "signers", "server")
+NAMES: Mapping[Command, tuple[str, ...]] = {
+    Command.DEPLOY: (*_SERVERS, "apt_lock_wait", "from_backup", "into", *_BACKUP_FILES),
+    Command.RESTORE: (*_SERVERS, "apt_lock_wait", "from_backup", "into", "shard", *_BACKUP_FILES),
+    Command.APPLY: (*_SERVERS, "out"),
+    Command.PLAN: ("allow", "restart", "rebalance_primaries", "primary", "out"),
+    Command.VERIFY: ("reports",),
+    Command.STATUS: (),
+    Command.DRIFT: ("reports",),
+    Command.REMOVE: ("allow", "confirm_data", "reports"),
+    Command.PRUNE: ("keep", "reports"),
+    Command.DRILL: ("drill", "drill_target", "confirm_drill", "reports"),
+    Command.REMOUNT: ("allow", "reports"),
+    Command.BACKUP: (
+        *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via"),
+        *("bandwidth", "server", "reports"),
+    ),
+    Command.BACKUP_DRILL: (*_BACKUP_FILES, "reports"),
+}
+"""The options of each verb."""
+
+
+def parse_request(command: Command, given: Mapping[str, object], *, dry: bool = False) -> Request:
+    """Read the options of a verb, and check that they fit together.
+
+    Args:
+        command: the verb.
+        given: values by name, as text or as Python values. None, and names that the verb lacks, are ignored.
+        dry: whether to only show what would be done.
+
+    Raises:
+        ShardwrightError: a value is not valid, or options contradict each other.
+    """
+    with unchanged():
+        names = [name for name in NAMES[command] if given.get(name) is not None]
+        values = {name: OPTIONS[name].read(name, given[name]) for name in names}
+        request = Request(command, dry or command is Command.PLAN, **values)
+        if command is Command.BACKUP:
+            _check_backup(request)
+        if command is Command.RESTORE or request.from_backup is not None or request.into is not None:
+            return _restore(request)
+        return request
+
+
+def _check_backup(request: Request) -> None:
+    if request.to is None:
+        raise PlanError("option-refused", "the directory of the backups is missing", hint="--data to=DIRECTORY")
+    if request.keep == 0:
+        raise PlanError("keep-invalid", "keep is '0', wanted 1 or more backups", hint="--data keep=7")
+
+
+def _restore(request: Request) -> Request:
+    if request.from_backup is None:
+        text = "the directory of the backups is missing"
+        raise PlanError("option-refused", text, hint="--data from_backup=DIRECTORY")
+    if request.plan is not None:
+        raise PlanError("option-refused", "a saved plan does not cover a restore", hint="leave out plan")
+    into = request.into or _kind_of_restore(request)
+    if request.shard and into is not Into.RUNNING:
+        text = f"shard chooses keys for a cluster that runs, but this restore is into {into}"
+        raise PlanError("option-refused", text, hint="leave out shard")
+    if into is Into.RUNNING:
+        return replace(request, command=Command.RESTORE, into=into)
+    remount = request.command is Command.RESTORE and "adopts-mount" in request.allow
+    return replace(request, command=Command.DEPLOY, into=into, remount=remount)
+
+
+def _kind_of_restore(request: Request) -> Into:
+    """The kind of a restore without `into`. Released versions took it from the consents."""
+    running = request.command is Command.RESTORE and (bool(request.shard) or "serves-partial-data" in request.allow)
+    if "loses-shard" not in request.allow:
+        return Into.RUNNING if running else Into.NEW
+    if running:
+        text = "loses-shard finds the lost shards itself"
+        raise PlanError("option-refused", text, hint="leave out --shard and serves-partial-data")
+    return Into.LOST_SHARDS
+
+
+def check_confirmations(request: Request, spec: ClusterSpec) -> None:
+    """Refuse a removal or a drill that is confirmed with another name than the cluster's.
+
+    Raises:
+        PlanError: ``confirmation-differs``, ``drill-unconfirmed``.
+    """
+    if request.confirm_data not in (None, spec.name):
+        text = f"confirm_data is {request.confirm_data!r}, and this cluster is {spec.name!r}"
+        raise PlanError("confirmation-differs", text, hint=f"to delete its data: --data confirm_data={spec.name}")
+    if request.command is Command.DRILL and request.confirm_drill != spec.name:
+        found = "without a consent" if request.confirm_drill is None else f"confirm_drill is {request.confirm_drill!r}"
+        hint = f"drills disrupt clients, so use staging; to confirm: --data confirm_drill={spec.name}"
+        raise PlanError("drill-unconfirmed", f"a drill breaks {spec.name} on purpose: {found}", hint=hint)

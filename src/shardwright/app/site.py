@@ -1,0 +1,50 @@
+"""`Site`: the hosts or pods of a run, as its stages see them. A question never writes.
+
+A `Platform` only reaches servers that exist. A site also installs and removes them. That needs the servers' answers,
+too, so sites are in `app`: `hosts.site` and `kubernetes.site`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from shardwright.app.environment import Environment
+    from shardwright.app.session import Session
+    from shardwright.model.placement import PlaceForecast
+    from shardwright.model.seat import Seat
+    from shardwright.platforms.hosts.control.seed_files import SeedFiles
+
+
+class Site(Protocol):
+    """Where the servers of one run are installed. Each method may raise `ShardwrightError`."""
+
+    def look(self, session: Session) -> None:
+        """Read what a run needs that installs nothing: a verification, a backup, a drill."""
+
+    def inspect(self, session: Session) -> None:
+        """Read the state, and raise every refusal of a deploy."""
+
+    def forecast(self, session: Session) -> tuple[PlaceForecast, ...]:
+        """Like `inspect`, but return the refusals, and what `prepare` and `finish` would change."""
+
+    def rewriting(self, session: Session) -> tuple[Seat, ...]:
+        """The servers that may run; empty if `prepare` rewrites the configuration of none of them."""
+
+    def prepare(self, session: Session) -> None:
+        """Install the engine, write the configuration, and start the servers. Call `inspect` first."""
+
+    def finish(self, session: Session) -> None:
+        """Write and delete what had to wait until the cluster was proved."""
+
+    def data(self, session: Session) -> tuple[str, bool]:
+        """What holds data, in words, or empty; and whether that is marked as an unfinished restore."""
+
+    def seed_files(self, session: Session) -> SeedFiles | None:
+        """What puts snapshots into the servers' directories; None if that is impossible here."""
+
+    def use(self, session: Session, environment: Environment) -> None:
+        """Continue the session with another environment for the same places. Inspect them again after that."""
+
+    def remove(self, session: Session) -> None:
+        """Remove what was deployed, as the request says. Adds to the session's notes what stays."""

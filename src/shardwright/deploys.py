@@ -1,0 +1,5 @@
+"""What deploy scripts import: one function for each verb. Stable. Needs pyinfra. See docs/pyinfra.md."""
+
+from shardwright.frontends.pyinfra.verbs import Result, backup, cluster, drift, drill, prune, remove, restore, verify
+
+__all__ = ["Result", "backup", "cluster", "drift", "drill", "prune", "remove", "restore", "verify"]

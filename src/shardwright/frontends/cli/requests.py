@@ -1,0 +1,133 @@
+"""Turns the options of a `Request` into flags, and runs a request in this process."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, nullcontext
+from typing import TYPE_CHECKING, Any, NoReturn
+
+import click
+
+from shardwright.app.request import NAMES, OPTIONS, Request
+from shardwright.errors import ShardwrightError
+from shardwright.frontends.cli.command_run import Terminated
+from shardwright.model.option_words import Wording
+from shardwright.model.run import Command
+
+if TYPE_CHECKING:
+    from shardwright.app.environment import Environment
+    from shardwright.app.run import Outcome
+    from shardwright.app.session import Session
+
+Decorator = Callable[[Callable[..., Any]], Callable[..., Any]]
+_FILES = ("identity", "signers", "server", "recipients", "signing_key")
+
+dry_flag = click.option(
+    "--dry", is_flag=True, help="Show what would be done, and what would be refused; change nothing."
+)
+data_flag = click.option(
+    "--data", multiple=True, metavar="NAME=VALUE", help="Another way to give an option: allow=HAZARD. May be repeated."
+)
+json_flag = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+
+
+def flags(command: Command, *, without: Collection[str] = ()) -> Decorator:
+    """Adds a flag for each option of the verb. The command gets them by name; None or () if one is not given."""
+
+    def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
+        for name in reversed([name for name in NAMES[command] if name not in without]):
+            function = _flag(name)(function)
+        return function
+
+    return decorate
+
+
+def _flag(name: str) -> Decorator:
+    option, word = OPTIONS[name], "--" + name.replace("_", "-")
+    if name == "restart":
+        return click.option("--restart/--no-restart", default=None, help=option.help)
+    if not option.metavar:
+        return click.option(word, is_flag=True, default=None, help=option.help)
+    kind = click.Path(exists=True, dir_okay=False) if name in _FILES else None
+    return click.option(word, type=kind, metavar=option.metavar, multiple=name == "allow", help=option.help)
+
+
+def given_options(options: Mapping[str, Any], data: Sequence[str] = ()) -> dict[str, object]:
+    """The values of flags and of ``--data``, by name. A flag overrides ``--data``; consents are added up."""
+    if strange := [word for word in data if "=" not in word]:
+        raise click.UsageError(f"--data {strange[0]}: wanted NAME=VALUE")
+    pairs = [word.partition("=")[::2] for word in data]
+    given: dict[str, object] = dict(pairs)
+    given |= {name: value for name, value in options.items() if value is not None and name != "allow"}
+    if consents := [*options.get("allow", ()), *(value for name, value in pairs if name == "allow")]:
+        given["allow"] = ",".join(consents)
+    return given
+
+
+def run_here(
+    environment: Environment,
+    request: Request,
+    *,
+    as_json: bool = False,
+    hosts: Collection[str] | None = None,
+    wording: Wording = str,
+    records: bool = True,
+) -> Outcome:
+    """Runs the request. With `as_json`, it shows no progress, and prints the record of a failed run.
+
+    Raises:
+        ShardwrightError: see `app.run.run`.
+    """
+    from shardwright.app.run import FrontEnd, run
+    from shardwright.model.progress import no_progress
+    from shardwright.report import terminal
+
+    sessions: list[Session] = []
+    quiet = as_json or request.dry
+    with _terminating(), nullcontext(no_progress) if quiet else closing(terminal.progress_to(sys.stderr)) as progress:
+        front_end = FrontEnd(hosts=hosts, progress=progress, wording=wording, records=records, begun=sessions.append)
+        try:
+            return run(environment, request, front_end)
+        except ShardwrightError:
+            if as_json and sessions and sessions[0].last_record is not None:
+                terminal.print_json(None, sessions[0].last_record, sys.stdout)
+            raise
+
+
+def show(
+    outcome: Outcome, environment: Environment, request: Request, *, as_json: bool = False, full: bool = True
+) -> NoReturn:
+    """Prints the result of a run, and exits with the run's exit code."""
+    import json
+
+    from shardwright.frontends.outcome_text import show_outcome
+    from shardwright.frontends.preview_text import preview_json
+    from shardwright.report import terminal
+
+    if not as_json:
+        if outcome.record is not None:
+            print(f"report: {request.reports / 'latest.html'}", file=sys.stderr, flush=True)
+        show_outcome(outcome, environment, sys.stdout, full=full)
+    elif outcome.preview is not None:
+        click.echo(json.dumps(preview_json(outcome.preview), indent=2))
+    elif outcome.record is not None:
+        terminal.print_json(outcome.report, outcome.record, sys.stdout)
+    if outcome.error is not None:
+        raise outcome.error
+    sys.exit(outcome.exit_code)
+
+
+@contextmanager
+def _terminating() -> Iterator[None]:
+    """Lets SIGTERM end the run as Ctrl-C does: with a record, and without its lock."""
+
+    def terminate(*_: object) -> NoReturn:
+        raise Terminated
+
+    before = signal.signal(signal.SIGTERM, terminate)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)

@@ -1,0 +1,46 @@
+"""Shows how a run has ended, in the same words for every front end. The verdict is the last line."""
+
+from __future__ import annotations
+
+from typing import TextIO
+
+from shardwright.app.connect import client_urls
+from shardwright.app.environment import Environment
+from shardwright.app.run import Outcome
+from shardwright.errors import ShardwrightError
+from shardwright.frontends.preview_text import preview_text
+from shardwright.model.run import Command
+from shardwright.model.wording import printable
+from shardwright.report import terminal
+
+SHOWN_URLS = 3
+
+
+def show_outcome(outcome: Outcome, environment: Environment, stream: TextIO, *, full: bool = True) -> None:
+    """Print the preview or the report of a run, and its notes. Prints no error: see `show_error`.
+
+    `full` lists every change and every step of a preview.
+    """
+    if outcome.preview is not None:
+        stream.write(preview_text(outcome.preview, full=full))
+    stream.writelines(f"{printable(note)}\n" for note in outcome.notes)
+    if (record := outcome.record) is not None:
+        deployed = record.command is Command.DEPLOY and record.exit_code == 0
+        advice = (_how_to_connect(environment),) if deployed else ()
+        terminal.report_table(outcome.report, record, terminal.console_on(stream), advice=advice, brief=deployed)
+    stream.flush()
+
+
+def show_error(error: ShardwrightError, stream: TextIO) -> None:
+    """Print the error that has ended a run."""
+    print(printable(f"ERROR {error}"), file=stream, flush=True)
+
+
+def _how_to_connect(environment: Environment) -> str:
+    urls, sentinel = client_urls(environment), environment.spec.sentinel
+    text = f"connect: {' '.join(urls[:SHOWN_URLS])}"
+    if sentinel is not None:
+        text += f" (Sentinels; the primary's name is {sentinel.primary_name})"
+    if len(urls) > SHOWN_URLS:
+        text += f"; all {len(urls)}: shardwright connect {environment.place}"
+    return text

@@ -1,0 +1,42 @@
+"""Runs pyinfra for `shardwright deploy | remove | drill`, without pyinfra's own lines unless they are asked for.
+
+    python -m shardwright.frontends.pyinfra VERB quiet|verbose ARGUMENTS-OF-PYINFRA
+
+Warnings, errors and the names of the user's own operations are always shown.
+"""
+
+from __future__ import annotations
+
+from pyinfra_cli.main import main  # first: it patches the standard library for gevent  # isort: skip
+
+import logging
+import os
+import sys
+
+from shardwright.frontends.pyinfra.command_line import CommandLine
+from shardwright.model.run import Command
+
+_STARTS = "Starting operation"
+
+
+class _Quiet(logging.Filter):
+    """Drops pyinfra's narration, and all that it says about shardwright's own operation, which reports by itself."""
+
+    ours = False
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        """Whether to show the line."""
+        text = record.getMessage()
+        if _STARTS in text:
+            self.ours = "shardwright: " in text
+            return not self.ours
+        return record.levelno >= logging.WARNING and not (self.ours and "executed 0 commands" in text)
+
+
+if __name__ == "__main__":
+    CommandLine.command = Command(sys.argv.pop(1))
+    if sys.argv.pop(1) == "quiet":
+        os.environ.setdefault("PYINFRA_PROGRESS", "off")
+        logging.getLogger("pyinfra").addFilter(_Quiet())
+    sys.argv[0] = "pyinfra"
+    main()

@@ -1,0 +1,277 @@
+"""`Call`: one call of a verb in a deploy script, which pyinfra reads once for each host.
+
+The call is one operation. pyinfra starts it when all hosts have ended the operation before. The first host that gets
+there carries out the whole request over the connections of all, and the others wait for the result. So the order of
+stages is not pyinfra's business, and the user's operations come wholly before or after.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from gevent.lock import Semaphore
+from pyinfra import logger
+from pyinfra.api import FunctionCommand, Host, State, operation
+from pyinfra.context import ctx_host
+
+from shardwright.app.environment import Environment
+from shardwright.app.request import Request
+from shardwright.app.run import FrontEnd, Outcome, record_refusal, run
+from shardwright.app.session import Session
+from shardwright.errors import ObservationError, PlanError, ShardwrightError, merged
+from shardwright.frontends.outcome_text import show_error, show_outcome
+from shardwright.frontends.pyinfra.command_line import CommandLine
+from shardwright.frontends.pyinfra.connections import PyinfraConnections
+from shardwright.frontends.pyinfra.inventory import login_errors
+from shardwright.model.run import Command
+from shardwright.platforms.hosts.platform import LIMITED
+from shardwright.platforms.hosts.state.host_findings import LeftOut
+from shardwright.report import terminal
+from shardwright.spec.model import HostSpec
+
+SKIPPED = LeftOut("this run (--limit, _if, or a branch of the script)", "run it on all hosts of the cluster")
+
+
+@dataclass
+class Call:
+    """One call, for all hosts.
+
+    Attributes:
+        state: pyinfra's state.
+        line: the program `pyinfra`; None under its API.
+        environment: the loaded spec.
+        members: pyinfra's hosts that the spec names, by their names in the spec.
+        request: the verb and its options.
+        callers: the hosts that have made the call, and their global arguments.
+        outcome: the result of the run or of its preview; None before, and if no host of the cluster takes part.
+        error: the error that has ended the run or its preview.
+        executed: whether pyinfra has reached the operation.
+    """
+
+    state: State
+    line: CommandLine | None
+    environment: Environment
+    members: Mapping[str, Host]
+    request: Request
+    callers: dict[Host, Mapping[str, Any]] = field(default_factory=dict)
+    outcome: Outcome | None = None
+    error: ShardwrightError | None = None
+    executed: bool = False
+    _unsettled: set[Host] = field(default_factory=set)
+    _conditions: dict[Host, bool] = field(default_factory=dict)
+    _operation: str | None = None
+    _previewed: bool = False
+    _turn: Semaphore = field(default_factory=Semaphore)
+
+    @property
+    def failed(self) -> bool:
+        """Whether the run has ended with an error, or without a proof."""
+        return self.error is not None or (self.outcome is not None and self.outcome.exit_code != 0)
+
+    def add(self, host: Host, arguments: Mapping[str, Any]) -> None:
+        """Add the operation for one host. The last host of the cluster to get here makes the preview, if one is wanted.
+
+        Raises:
+            PlanError: ``option-refused``: hosts make the call at different places of the script.
+        """
+        if not self.callers and self.line is not None:
+            self.line.endings.append(self._end)
+        self.callers[host] = arguments
+        if host.op_hash_order:
+            self._unsettled.add(host)
+        awaited = {member for member in self.members.values() if member in self.state.active_hosts}
+        previews = self.state.check_for_changes or (self.line is not None and self.line.dry)
+        if previews and not self.state.is_executing and awaited <= self.callers.keys():
+            self._preview()
+        carry_out(
+            call=self,
+            name=arguments["name"] or f"shardwright: {self.request.command} {self.environment.spec.name}",
+            _if=[lambda: self._takes_part(host)] if arguments["_if"] else [],
+            _ignore_errors=arguments["_ignore_errors"],
+            _run_once=False,
+            _serial=False,
+            _retries=0,
+        )
+        self._operation = self._operation or host.op_hash_order[-1]
+        if self._operation != host.op_hash_order[-1]:
+            text = f"hosts call this function for {self.environment.spec.name} at different places of the script"
+            raise PlanError("option-refused", text, hint="call it once, outside of any branch: it skips other hosts")
+
+    def commands(self, host: Host) -> Iterator[FunctionCommand]:
+        """Do the work if no other host has. Then tell pyinfra what that meant for this host."""
+        if self.state.is_executing:
+            with self._turn:
+                if not self.executed:
+                    self._execute()
+        if self.failed:
+            yield FunctionCommand(_fail, (), {})
+        elif self._changes(host):
+            yield FunctionCommand(_succeed, (), {})
+
+    def _changes(self, host: Host) -> bool:
+        if self.outcome is None or not self.outcome.changed:
+            return False
+        if self.environment.spec.kubernetes is not None:
+            return True
+        names = {name for name, member in self.members.items() if member is host}
+        record = self.outcome.record
+        if record is None or record.steps or not record.host_changes:
+            return bool(names)
+        return any(name in names for name, _ in record.host_changes)
+
+    def _takes_part(self, host: Host) -> bool:
+        """Whether the host has made the call, and its conditions hold. They are evaluated once, as pyinfra would."""
+        if host not in self.callers or host not in self.state.active_hosts:
+            return False
+        if not self.state.is_executing:
+            return True
+        if host not in self._conditions:
+            with ctx_host.use(host):
+                self._conditions[host] = all(condition() for condition in self.callers[host]["_if"])
+        return self._conditions[host]
+
+    def _preview(self) -> None:
+        if not self._previewed:
+            self._previewed = True
+            self._run(replace(self.request, dry=True))
+            if self.line is None or not self.line.dry:  # the user reads it before the prompt
+                self._show()
+
+    def _execute(self) -> None:
+        self.executed = True
+        self.outcome = None
+        self.error = ObservationError("host-failed", "shardwright has crashed; its traceback is above")
+        self._run(self.request)
+        if self.line is None:
+            self._show()
+        elif self.failed and not self._ignores_errors:
+            self.line.failed = True
+
+    def _run(self, request: Request) -> None:
+        arguments = {name: self.callers[host] for name, host in self.members.items() if host in self.callers}
+        for name, host in self.members.items():  # the lock needs hosts outside of --limit, too
+            arguments.setdefault(name, {"_sudo_password": host.data.get("_sudo_password") or self._any_password})
+        with (
+            closing(PyinfraConnections(self.members, arguments)) as connections,
+            closing(terminal.progress_to(sys.stderr)) as progress,
+        ):
+            included = [name for name, host in self.members.items() if self._takes_part(host)]
+            skipped = any(self.state.is_host_in_limit(h) for n, h in self.members.items() if n not in included)
+            front_end = FrontEnd(
+                connections,
+                hosts=included if len(included) < len(self.members) and self.environment.spec.hosts else None,
+                left_out=SKIPPED if skipped else LIMITED,
+                unsettled=[name for name, host in self.members.items() if host in self._unsettled],
+                progress=progress,
+                begun=self._watch,
+            )
+            try:
+                self._require_hosts(request, front_end, connections)
+                has_work = bool(included) or not self.environment.spec.hosts
+                self.outcome = run(self.environment, request, front_end) if has_work else None
+                self.error = self.outcome.error if self.outcome is not None else None
+            except ShardwrightError as error:
+                self.error = error
+            finally:
+                self._watch(None)
+
+    @property
+    def _any_password(self) -> str | None:
+        """The password for sudo if all callers have the same."""
+        passwords = {arguments["_sudo_password"] for arguments in self.callers.values()}
+        return passwords.pop() if len(passwords) == 1 else None
+
+    def _watch(self, session: Session | None) -> None:
+        if self.line is not None:
+            self.line.session = session
+
+    def _require_hosts(self, request: Request, front_end: FrontEnd, connections: PyinfraConnections) -> None:
+        """Refuse the run if pyinfra has lost one of its hosts. Kubernetes nodes matter only to a deploy.
+
+        Raises:
+            ShardwrightError: the reason for each host. It is recorded.
+        """
+        spec = self.environment.spec
+        if spec.kubernetes is not None and request.command is not Command.DEPLOY:
+            return
+        hosts = [
+            host for host in (spec.kubernetes.nodes if spec.kubernetes else spec.hosts) if host.name in self.members
+        ]
+        lost = [host for host in hosts if self.members[host.name] in self.state.failed_hosts]
+        reasons = login_errors(self.state, {host: self.members[host.name] for host in lost}, connections)
+        errors = [reasons.get(host) or _failed_before(host) for host in lost]
+        if spec.kubernetes is not None and not errors:
+            errors = [_node_left_out(host) for host in hosts if not self._takes_part(self.members[host.name])]
+        if errors:
+            error = merged(errors, subject="checks or changes")
+            record_refusal(self.environment, request, front_end, error)
+            raise error
+
+    @property
+    def _ignores_errors(self) -> bool:
+        return all(arguments["_ignore_errors"] for arguments in self.callers.values())
+
+    def _end(self) -> int:
+        """Print the result when pyinfra ends, and return the exit code."""
+        assert self.line is not None
+        if self.line.dry and not self.line.failed:
+            self._preview()  # still due if the script leaves out a host of the cluster
+        elif not self.executed:
+            if self._previewed and not self.state.is_executing:
+                return 0  # the user has declined at the prompt
+            if self.line.failed or not any(member in self.state.failed_hosts for member in self.members.values()):
+                print(f"{self.environment.spec.name}: {self.request.command} did not run", file=sys.stderr)
+                return 0
+            self.outcome, self.error = None, None
+            self._run_without_hosts()
+        self._show()
+        if self._ignores_errors:
+            return 0
+        return self.error.exit_code if self.error is not None else self.outcome.exit_code if self.outcome else 0
+
+    def _run_without_hosts(self) -> None:
+        """Find the error of a call that pyinfra never reached, because hosts had failed before."""
+        with closing(PyinfraConnections(self.members, {})) as connections:
+            try:
+                self._require_hosts(self.request, FrontEnd(), connections)
+            except ShardwrightError as error:
+                self.error = error
+
+    def _show(self) -> None:
+        machine_reads = self.line is not None and self.line.flags["json_output"]
+        if self.outcome is not None:
+            show_outcome(self.outcome, self.environment, sys.stderr if machine_reads else sys.stdout)
+        elif self.error is None:
+            logger.warning(
+                f"{self.environment.spec.name}: none of its hosts takes part, so nothing was done or checked"
+            )
+        if self.error is not None:
+            show_error(self.error, sys.stderr)
+
+
+@operation()
+def carry_out(call: Call) -> Generator[FunctionCommand, None, None]:
+    """The operation of a call. It works before it yields, so that pyinfra counts a change only if there was one."""
+    yield from call.commands(ctx_host.get())  # type: ignore[no-untyped-call]
+
+
+def _fail(state: State, host: Host) -> bool:  # noqa: ARG001 - these names make pyinfra heed what is returned
+    return False
+
+
+def _succeed(state: State, host: Host) -> bool:  # noqa: ARG001 - see `_fail`
+    return True
+
+
+def _failed_before(host: HostSpec) -> ShardwrightError:
+    text = f"{host.name}: pyinfra has failed there before shardwright began; its output is above"
+    return ObservationError("host-failed", text, hint="fix that, then run the same command again")
+
+
+def _node_left_out(host: HostSpec) -> ShardwrightError:
+    text = f"the node {host.name} is left out of {SKIPPED.of}, but a deploy prepares all of kubernetes.nodes"
+    return PlanError("option-refused", text, hint=SKIPPED.hint)

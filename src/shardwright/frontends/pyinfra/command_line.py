@@ -1,0 +1,188 @@
+"""The program `pyinfra`: its flags, and how it ends. pyinfra's API has neither, and a run through it needs neither.
+
+pyinfra ends with its own table, and with 1 for every failure. shardwright's verdict must come last, and its exit code
+says what to do. So `CommandLine` waits for the end of click's context. Nothing of pyinfra is replaced for that.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from fnmatch import fnmatch
+from types import FrameType
+from typing import Any, ClassVar, NoReturn
+
+import click
+import gevent
+import pyinfra
+from pyinfra.api import Inventory
+from pyinfra.api.exceptions import PyinfraError
+
+from shardwright.app.run import interrupted
+from shardwright.app.session import Session
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.frontends.outcome_text import show_error
+from shardwright.frontends.pyinfra import spinner
+from shardwright.model.run import Command
+from shardwright.report.closed_pipe import outlive_readers
+
+FLAGS = ("inventory", "operations", "dry", "yes", "json_output", "limit", "exclude", "serial", "no_wait")
+"""The parameters of pyinfra's command that are read here."""
+_KEY = "shardwright"
+
+
+class Refused(PyinfraError):
+    """Ends pyinfra before it runs any operation. `CommandLine` prints the reason."""
+
+
+@dataclass
+class CommandLine:
+    """One run of the program `pyinfra`.
+
+    Attributes:
+        flags: its parameters, as click has parsed them.
+        endings: called in order when pyinfra has printed its last line. Each prints a result, and returns an exit code.
+        session: the session that a signal would interrupt; None between them.
+        began: whether a deploy script has called one of shardwright's functions.
+        failed: whether shardwright has made pyinfra fail, which then has nothing to add.
+    """
+
+    command: ClassVar[Command | None] = None
+    """The verb, if `shardwright` has started pyinfra. It is for the record of a run that reaches no script."""
+    flags: Mapping[str, Any]
+    endings: list[Callable[[], int]] = field(default_factory=list)
+    session: Session | None = None
+    began: bool = False
+    failed: bool = False
+    _ending: bool = False
+
+    @property
+    def dry(self) -> bool:
+        """Whether pyinfra will run no operation. With ``--json``, it only does with ``-y``."""
+        return bool(self.flags["dry"] or (self.flags["json_output"] and not self.flags["yes"]))
+
+    @property
+    def runs_scripts(self) -> bool:
+        """Whether pyinfra was given deploy scripts, and not one of its own commands."""
+        return all(word.endswith(".py") for word in self.flags["operations"])
+
+    def refuse(self, error: ShardwrightError) -> NoReturn:
+        """End the run with this error. All hosts may report one; the first counts."""
+        if not self.failed:
+            self.failed = True
+            self.endings.append(lambda: _shown(error))
+        raise Refused(error.code)
+
+    def check_order(self) -> None:
+        """Refuse flags with which hosts would not wait for each other: a deploy could overtake the user's operations.
+
+        Raises:
+            PlanError: ``option-refused``.
+        """
+        if given := [f"--{name.replace('_', '-')}" for name in ("serial", "no_wait") if self.flags[name]]:
+            raise PlanError(
+                "option-refused",
+                f"{' and '.join(given)}: with this option, a failed host would not stop the others",
+                hint="run the same command without it: each step runs on all hosts at the same time anyway",
+            )
+
+    def check_limits(self, inventory: Inventory) -> None:
+        """Refuse a limit that matches no host. pyinfra would only warn, do nothing there, and exit with 0.
+
+        Raises:
+            PlanError: ``limit-matches-nothing``.
+        """
+        names = [host.name for host in inventory]
+        hint = f"one of: {', '.join(names)}; several: --limit {names[0]} --limit {names[-1]}"
+        for option in ("limit", "exclude"):
+            for pattern in self.flags[option]:
+                if pattern not in inventory.groups and not any(fnmatch(name, pattern) for name in names):
+                    raise PlanError("limit-matches-nothing", f"--{option} {pattern} matches no host", hint=hint)
+        if not any(map(inventory.state.is_host_in_limit, inventory)):
+            raise PlanError("limit-matches-nothing", "--limit and --exclude leave no host", hint=hint)
+
+    def _end(self) -> None:
+        """Print the results, and exit with the highest of their codes; if that is 0, as pyinfra would."""
+        pending = sys.exception()
+        if not self.endings:
+            return
+        self._ending = True
+        own = 0
+        if isinstance(pending, click.ClickException):
+            own = pending.exit_code
+            if not (self.failed and isinstance(getattr(pending, "exception", None), PyinfraError | EOFError)):
+                pending.show()
+        elif isinstance(pending, SystemExit) and pending.code and not self.failed:
+            print("pyinfra has failed on a host, see above; so the exit code is not 0", file=sys.stderr)
+        code = max([ending() for ending in self.endings])
+        if code or own:
+            raise SystemExit(code or own)
+
+    def _interrupt(self, number: signal.Signals) -> None:
+        """Write the record, and exit with the code that shells expect for this signal. pyinfra would exit with 0."""
+        if self._ending:
+            return
+        self._ending = True
+        error = interrupted(number.name)
+        if self.session is not None:
+            _undo_drill(self.session)
+            self.session.fail(error)
+        show_error(error, sys.stderr)
+        sys.stdout.flush()
+        os._exit(128 + number)  # a normal exit would wait for threads that are still changing servers
+
+
+def command_line() -> CommandLine | None:
+    """The running program `pyinfra`; None if pyinfra runs through its API.
+
+    Raises:
+        PyinfraError: this version of pyinfra parses its command line differently.
+    """
+    if not pyinfra.is_cli:
+        return None
+    context = click.get_current_context(silent=True) or next(_contexts_of_main_greenlet(), None)
+    if context is None or not all(name in context.params for name in FLAGS):
+        raise unsupported("reads its command line")
+    if _KEY not in context.meta:
+        line = context.meta[_KEY] = CommandLine(context.params)
+        context.call_on_close(line._end)
+        outlive_readers()
+        spinner.calm()
+        for number in (signal.SIGINT, signal.SIGTERM):  # in a greenlet of its own, because it writes files
+            signal.signal(number, lambda n, _: gevent.spawn(line._interrupt, signal.Signals(n)))
+    known: CommandLine = context.meta[_KEY]
+    return known
+
+
+def unsupported(what: str) -> PyinfraError:
+    """The error for a version of pyinfra that lacks something which is not part of its API."""
+    return PyinfraError(
+        f"pyinfra {pyinfra.__version__} {what} in a way that shardwright does not know; "
+        "install the version that shardwright asks for: pip check"
+    )
+
+
+def _contexts_of_main_greenlet() -> Iterator[click.Context]:
+    """Click keeps its context for each thread, so for each greenlet; and pyinfra reads scripts in other greenlets."""
+    frame: FrameType | None = gevent.get_hub().parent.gr_frame
+    while frame is not None:
+        if isinstance(context := frame.f_locals.get("ctx"), click.Context):
+            yield context
+        frame = frame.f_back
+
+
+def _shown(error: ShardwrightError) -> int:
+    show_error(error, sys.stderr)
+    return error.exit_code
+
+
+def _undo_drill(session: Session) -> None:
+    if session.undo is not None:
+        print("repairing what the drill has broken ...", file=sys.stderr, flush=True)
+        try:
+            session.undo()
+        except ShardwrightError as error:
+            show_error(error, sys.stderr)

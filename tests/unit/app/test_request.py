@@ -1,0 +1,116 @@
+"""What options ask of a run. What can't be meant is refused before any host is contacted."""
+
+from __future__ import annotations
+
+import inspect
+import subprocess
+import sys
+from dataclasses import fields
+from pathlib import Path
+
+import pytest
+from tests.kit.specs import lab
+
+from shardwright.app.request import NAMES, OPTIONS, Into, Request, check_confirmations, parse_request
+from shardwright.errors import ShardwrightError
+from shardwright.frontends.cli import main
+from shardwright.model.drill import DrillKind
+from shardwright.model.run import Command
+
+
+def read(command, **given):
+    request = parse_request(command, given)
+    check_confirmations(request, lab())
+    return request
+
+
+def refused(command, **given):
+    with pytest.raises(ShardwrightError) as caught:
+        read(command, **given)
+    return f"{caught.value.exit_code} {caught.value}"
+
+
+def test_data_goes_by_the_name_of_the_cluster_alone():
+    assert read(Command.REMOVE).confirm_data is None
+    assert read(Command.REMOVE, confirm_data="lab").confirm_data == "lab"
+    for other in ("another", "", True):
+        assert "[confirmation-differs]" in refused(Command.REMOVE, confirm_data=other)
+    assert read(Command.DEPLOY, confirm_data="lab").confirm_data is None
+
+
+def test_what_is_kept():
+    assert [read(Command.PRUNE, keep=n).keep for n in (0, "2")] == [0, 2]
+    for other in ("-1", 1.5, "", "all"):
+        assert refused(Command.PRUNE, keep=other).startswith("4 [keep-invalid]")
+    assert refused(Command.BACKUP, to="sets", keep=0).startswith("4 [keep-invalid]")
+
+
+def test_a_drill_needs_its_consent_and_a_fault_that_there_is():
+    request = read(Command.DRILL, confirm_drill="lab", drill="host", drill_target="h1")
+    assert (request.drill, request.drill_target) == (DrillKind.HOST, "h1")
+    assert read(Command.DRILL, confirm_drill="lab").drill is DrillKind.PROCESS
+    assert "[drill-unconfirmed]" in refused(Command.DRILL)
+    assert "[drill-unconfirmed]" in refused(Command.DRILL, confirm_drill="another")
+    assert "[drill-kind-unknown]" in refused(Command.DRILL, confirm_drill="lab", drill="planet")
+
+
+def test_a_switch_that_is_neither_yes_nor_no_is_refused():
+    assert read(Command.DEPLOY, restart="off").restart is False
+    assert refused(Command.DEPLOY, restart="nope").startswith("2 restart: 1 mistake")
+    assert read(Command.DEPLOY, ssh_user="root", team="blue").restart
+
+
+@pytest.mark.parametrize(
+    ("command", "given", "into", "runs_as"),
+    [
+        (Command.DEPLOY, {}, Into.NEW, Command.DEPLOY),
+        (Command.DEPLOY, {"allow": "serves-partial-data"}, Into.NEW, Command.DEPLOY),
+        (Command.DEPLOY, {"allow": "loses-shard"}, Into.LOST_SHARDS, Command.DEPLOY),
+        (Command.RESTORE, {}, Into.NEW, Command.DEPLOY),
+        (Command.RESTORE, {"allow": ["loses-shard"]}, Into.LOST_SHARDS, Command.DEPLOY),
+        (Command.RESTORE, {"allow": "serves-partial-data"}, Into.RUNNING, Command.RESTORE),
+        (Command.RESTORE, {"shard": "shard-2"}, Into.RUNNING, Command.RESTORE),
+        (Command.RESTORE, {"into": "new", "allow": "loses-shard,serves-partial-data"}, Into.NEW, Command.DEPLOY),
+    ],
+)
+def test_released_restores_keep_their_meaning_and_into_overrides_it(command, given, into, runs_as):
+    request = read(command, from_backup="sets", **given)
+    assert (request.into, request.command, request.from_backup) == (into, runs_as, Path("sets"))
+
+
+@pytest.mark.parametrize(
+    ("command", "given"),
+    [
+        (Command.RESTORE, {}),
+        (Command.DEPLOY, {"into": "new"}),
+        (Command.DEPLOY, {"from_backup": ""}),
+        (Command.DEPLOY, {"from_backup": "sets", "plan": "plan.json"}),
+        (Command.RESTORE, {"from_backup": "sets", "into": "new", "shard": "shard-1"}),
+        (Command.RESTORE, {"from_backup": "sets", "shard": "shard-1", "allow": "loses-shard"}),
+        (Command.BACKUP, {}),
+    ],
+)
+def test_options_that_do_not_fit_together_are_refused(command, given):
+    assert refused(command, **given).startswith("4 [option-refused]")
+
+
+def test_an_option_has_one_name_in_every_front_end():
+    assert set(OPTIONS) <= {field.name for field in fields(Request)}
+    for verb in (Command.DEPLOY, Command.REMOVE, Command.DRILL, Command.PRUNE, Command.PLAN):
+        flags = {word for parameter in main.commands[verb].params for word in parameter.opts}
+        assert {"--" + name.replace("_", "-") for name in NAMES[verb]} <= flags
+
+    def compare():  # in a process of its own, because pyinfra's import starts gevent
+        import inspect
+
+        from shardwright import deploys
+        from shardwright.app.request import NAMES
+
+        for name in set(deploys.__all__) - {"Result"}:
+            arguments = set(inspect.signature(getattr(deploys, name)).parameters) - {"spec", "arguments"}
+            wanted = set(NAMES["deploy" if name == "cluster" else name]) - ({"plan"} if name == "restore" else set())
+            assert arguments == wanted, (name, arguments ^ wanted)
+
+    program = f"if True:\n{inspect.getsource(compare)}\ncompare()"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
