@@ -155,11 +155,14 @@ class Shell(Protocol):
         """
         ...
 
-    def change(self, host: HostSpec, script: str, *, seconds: float) -> Output:
+    def change(self, host: HostSpec, script: str, *, seconds: float, attachment: bytes = b"") -> Output:
         """Run a script that may contain secrets.
 
         The script runs from a private directory, which is its `$1` and is removed at the end. If it does not arrive
         whole, it is not run. For arguments and errors, see `read`.
+
+        `attachment` is ASCII lines that follow the script in its file, `$1/script`; the script must exit before them.
+        It is not copied, so that many hosts can share a large one.
         """
         ...
 

@@ -24,6 +24,9 @@ KEEPALIVE_SECONDS = 5
 DEAD_PEER_SECONDS = 20
 TCP_RXT_CONNDROPTIME = 0x80
 """What macOS has in place of `TCP_USER_TIMEOUT`, in seconds. Python has no name for it."""
+LARGEST_PACKET = 2**18
+PACKET_HEADER = 64
+"""Bytes of each packet that paramiko does not fill with data."""
 PROHIBITED = 1
 """sshd's error code if it forbids forwarding. With any other code, the server does not accept the connection."""
 
@@ -73,6 +76,13 @@ def start(transport: Transport, command: str, seconds: float) -> Channel:
     return channel
 
 
+def send_all(channel: Channel, data: bytes) -> None:
+    """Send `data`. paramiko's `sendall` copies all the rest after each packet: 2 GB of copies to send 12 MB."""
+    size = min(channel.out_max_packet_size, LARGEST_PACKET) - PACKET_HEADER
+    for start in range(0, len(data), size):
+        channel.sendall(data[start : start + size])
+
+
 class ChannelStream:
     """Stdin and output of a command. Unlike paramiko's channel, it raises only `OSError`."""
 
@@ -93,7 +103,7 @@ class ChannelStream:
     def sendall(self, data: bytes, /) -> None:
         """Write all of `data`."""
         with _as_os_error():
-            self._channel.sendall(data)
+            send_all(self._channel, data)
 
     def shutdown(self, how: int, /) -> None:
         """See `socket.shutdown`."""

@@ -27,7 +27,7 @@ class FakeShell:
         self.read_on[host.name] = script
         return self._answer(host)
 
-    def change(self, host: HostSpec, script: str, *, seconds: float) -> Output:
+    def change(self, host: HostSpec, script: str, *, seconds: float, attachment: bytes = b"") -> Output:
         """See `ports.Shell.change`."""
         self.changed_on[host.name] = script
         return self._does or self._answer(host)

@@ -50,9 +50,9 @@ class Remote:
         """See `ports.Shell.read`."""
         return self._send(host, bootstrap.READ, script, seconds)
 
-    def change(self, host: HostSpec, script: str, *, seconds: float) -> Output:
+    def change(self, host: HostSpec, script: str, *, seconds: float, attachment: bytes = b"") -> Output:
         """See `ports.Shell.change`."""
-        return self._send(host, bootstrap.CHANGE, f"{script}\n{bootstrap.COMPLETE}", seconds)
+        return self._send(host, bootstrap.CHANGE, f"{script}\n{attachment.decode()}{bootstrap.COMPLETE}", seconds)
 
     def _send(self, host: HostSpec, boot: str, script: str, deadline: float) -> Output:
         text = bootstrap.script_input(boot, script, sudo=False)

@@ -7,8 +7,7 @@ into command lines that every user of the host can read, and files into /tmp.
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable, Mapping
-from itertools import islice
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from paramiko import Transport
@@ -59,9 +58,9 @@ class PyinfraConnections(SshConnections):
         """See `Connections.run`. Other connectors than ssh and ``@local`` take a script, but no file."""
         if not self._has_other_connector(host):
             return super().run(host, stdin, seconds)
-        script, *files = islice(stdin, 2)
-        if files:
+        if not isinstance(stdin, Sequence):
             raise self._unsupported(host, "stream a file")
+        script = b"".join(stdin)
         target = self._hosts[host.name]
         try:
             with self._guard(host):

@@ -9,8 +9,10 @@ from __future__ import annotations
 import base64
 import re
 import shlex
+import threading
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 
 from shardwright.platforms.hosts.blueprint.model import (
@@ -49,6 +51,7 @@ from shardwright.spec.model import ServiceManager
 _LIBRARY = ("reason.sh", "services.sh", "apply.sh", "versions.sh", "packages.sh")
 _STATE = "state"
 _END = "SHARDWRIGHT_END_OF_CONTENT"
+_ENCODING = threading.Lock()
 _CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)
 
 
@@ -73,7 +76,7 @@ class BatchResult:
 
 
 def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, look: str, *, lock_wait: int) -> str:
-    """A script that makes `changes` in order and stops at the first failure.
+    """A script that makes `changes` in order and stops at the first failure. Send it with its `attachment`.
 
     Args:
         changes: of one stage.
@@ -85,13 +88,21 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     masks = [number for number, change in enumerate(changes) if isinstance(change.action, MaskUnit)]
     writer = _Writer(blueprint, family, lock_wait, masks[-1] if masks else -1)
     steps = [writer.step(number, change) for number, change in enumerate(changes)]
-    bundle = next((c for c in changes if isinstance(c.action, InstallBundle)), None)
-    tail = f"exit 0\n{_payload(blueprint)}" if bundle else "exit 0"
     removes = any(isinstance(c.action, Remove) for c in changes)
     names = _LIBRARY + (("remove.sh", "prune.sh") if removes else ())
     library = [script_text(name) for name in names]
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
-    return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, tail])
+    return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
+
+
+def attachment(changes: Sequence[Change], blueprint: Blueprint) -> bytes:
+    """The lines that must follow `batch_script`: the bundle, if the batch installs it. All hosts share one object."""
+    if not any(isinstance(change.action, InstallBundle) for change in changes):
+        return b""
+    source = blueprint.engine.source
+    assert isinstance(source, BundleSource)
+    with _ENCODING:
+        return _encoded_archive(source.archive, source.sha256)
 
 
 def seed_library(blueprint: Blueprint) -> str:
@@ -142,11 +153,9 @@ def explain_failure(words: str, change: Change | None) -> Failure:
     )
 
 
-def _payload(blueprint: Blueprint) -> str:
-    source = blueprint.engine.source
-    assert isinstance(source, BundleSource)
-    encoded = base64.encodebytes(Path(source.archive).read_bytes()).decode()
-    return f"#payload\n{encoded}#end of payload"
+@lru_cache(maxsize=1)
+def _encoded_archive(path: str, sha256: str) -> bytes:  # noqa: ARG001 - the file may be replaced between two runs
+    return b"#payload\n%b#end of payload\n" % base64.encodebytes(Path(path).read_bytes())
 
 
 @dataclass(frozen=True, slots=True)

@@ -50,7 +50,8 @@ class Connections(Protocol):
     def run(self, host: HostSpec, stdin: Iterable[bytes], seconds: float) -> Finished:
         """Run `bootstrap.COMMAND`. `seconds` is the limit for each part of `stdin`, and for the rest after the last.
 
-        The exit code is not 0 if the command ended before it took all of `stdin`.
+        The exit code is not 0 if the command ended before it took all of `stdin`. A `Sequence` is the parts of a
+        text; any other iterable is a stream, which may be binary and larger than the memory.
 
         Raises:
             ObservationError: the login failed; see `login_errors`.

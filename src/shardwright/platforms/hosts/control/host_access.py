@@ -174,9 +174,10 @@ class HostAccess:
         again = batch_limits.needs_new_look(found)
         questions = self._questions(inspection.spec) if again else ""
         script = change_script.batch_script(found, blueprint, state.family, questions, lock_wait=lock_wait)
+        attachment = change_script.attachment(found, blueprint)
         inspection.unsure = True
         limit = batch_limits.batch_timeout(found, blueprint, lock_wait)
-        output = self.shell.change(inspection.spec, script, seconds=limit)
+        output = self.shell.change(inspection.spec, script, seconds=limit, attachment=attachment)
         came = change_script.read_result(output.lines, found, output.ok, output.errors)
         inspection.unsure = came.failure is not None
         inspection.changes += [change.text for change in dict.fromkeys(came.done)]

@@ -28,9 +28,13 @@ class HostShell:
         """See `ports.Shell.read`."""
         return self._run(host, bootstrap.READ, script, seconds)
 
-    def change(self, host: HostSpec, script: str, *, seconds: float) -> Output:
+    def change(self, host: HostSpec, script: str, *, seconds: float, attachment: bytes = b"") -> Output:
         """See `ports.Shell.change`."""
-        return self._run(host, bootstrap.CHANGE, f"{script}\n{bootstrap.COMPLETE}", seconds)
+        if not attachment:
+            return self._run(host, bootstrap.CHANGE, f"{script}\n{bootstrap.COMPLETE}", seconds)
+        root = self._root(host)
+        start = bootstrap.root_input(bootstrap.CHANGE, root, f"{script}\n").encode()
+        return self._send(host, root, [start, attachment, bootstrap.COMPLETE.encode()], seconds)
 
     def upload(self, host: HostSpec, script: str, parts: Iterable[bytes], *, seconds: float) -> Output:
         """See `ports.Upload`."""

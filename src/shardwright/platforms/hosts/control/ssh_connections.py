@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from shardwright.errors import ObservationError
@@ -51,10 +52,12 @@ class SshConnections:
         """See `Connections.run`."""
         if self._is_local(host):
             return finish(local_program(), stdin, seconds)
+        from shardwright.adapters.ssh import send_all
+
         channel = self._start(host, seconds)
         stdout, stderr = channel.makefile("rb"), channel.makefile_stderr("rb")
         program = Program(
-            channel.sendall,
+            partial(send_all, channel),
             channel.shutdown_write,
             stdout.read,
             stderr.read,
