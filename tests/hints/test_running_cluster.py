@@ -126,7 +126,7 @@ SLOW = {
     ),
     "negative setting": Case("drift-setting-undeclared", set_live(LISTS, "5"), DRIFT, "shardwright", as_before(LISTS)),
     "hosts not compared": Case(
-        "drift-hosts-not-compared", open_a_file, DRIFT, "pyinfra", file_is_shut, then=DEPLOY, leads_to="drift-file"
+        "drift-hosts-not-compared", open_a_file, DRIFT, "shardwright", file_is_shut, then=DEPLOY, leads_to="drift-file"
     ),
     "open file": Case("drift-file", open_a_file, PYINFRA_DRIFT, "shardwright", file_is_shut),
     "open slot": Case("slots-unsettled", open_a_slot, BACKUP, "shardwright", no_open_slot, then=BACKUP),

@@ -47,6 +47,7 @@ def test_deploy_verify_and_backup(lab, tmp_path):
         return done.stdout + done.stderr
 
     assert "servers need Linux" in shardwright("init here")
+    assert "[os-unsupported]" in shardwright("deploy here", 4)
     shardwright("deploy trial")
     assert redis.RedisCluster(hosts[0].address, password=CANARY).set("kept", "yes")
     shardwright("verify trial")

@@ -13,7 +13,7 @@ from shardwright.model.endpoint import Endpoint, host_port
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.spec.model import UserSpec
-from shardwright.spec.tls_model import AuthClients
+from shardwright.spec.tls_model import CLIENT, AuthClients
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,5 +110,5 @@ def tls_files(environment: Environment) -> dict[str, str]:
     certificates, tls = environment.certificates, environment.spec.tls
     if certificates is None or tls is None:
         return {}
-    own = {"certificate": certificates.client[0]} if tls.auth_clients is AuthClients.YES and not tls.ca else {}
+    own = {"certificate": f"{tls.own}/{CLIENT}.pem"} if tls.auth_clients is AuthClients.YES and not tls.ca else {}
     return {name: os.path.relpath(path) for name, path in {"ca": certificates.ca_file, **own}.items()}

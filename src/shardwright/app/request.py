@@ -38,6 +38,7 @@ class Request:
         command: the verb. A restore that also deploys is a `Command.DEPLOY` with `from_backup`.
         dry: whether to only show what would be done.
         remount: whether a restore first repairs stale NFS mounts.
+        with_hosts: whether drift logs in to compare the hosts, too. With a front end's connections, it always does.
     """
 
     command: Command
@@ -55,6 +56,7 @@ class Request:
     into: Into | None = None
     shard: str = ""
     remount: bool = False
+    with_hosts: bool = False
     identity: Path | None = None
     signers: Path | None = None
     server: Path | None = None

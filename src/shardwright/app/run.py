@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from platform import system
 from typing import TYPE_CHECKING
 
 from shardwright.app import deploy, verify
@@ -211,6 +212,10 @@ def _check(environment: Environment, request: Request, front_end: FrontEnd) -> N
     check_confirmations(request, environment.spec)
     if request.from_backup is not None and front_end.hosts is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
+    local = any(host.connect == "@local" for host in environment.spec.hosts)
+    if local and request.command in _NEEDS_HOSTS and system() != "Linux":
+        text = f"cluster.yml puts servers on this machine, which is {system()}; servers need Linux"
+        raise PlanError("os-unsupported", text, hint="name Linux hosts in cluster.yml, such as a virtual machine")
     if environment.spec.kubernetes is None:
         return
     if request.command is Command.PRUNE:
@@ -230,6 +235,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
         ShardwrightError: the platform can't be reached, or the certificates would not work.
     """
     command, environment = request.command, _with_ca(environment, request)
+    needs_hosts = command in _NEEDS_HOSTS or request.with_hosts
     lock = not request.dry and command in (*_LOCKS, *_COPIES)
     if environment.spec.kubernetes is not None:
         from shardwright.app.kubernetes.site import open_pods
@@ -238,7 +244,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             session = _session(pods.environment, request, front_end, pods.platform)
             session.installed = pods if command is not Command.APPLY else None
             yield session
-    elif command in _NEEDS_HOSTS or (front_end.connections is not None and command is not Command.APPLY):
+    elif needs_hosts or (front_end.connections is not None and command is not Command.APPLY):
         from shardwright.app.hosts.site import open_hosts
 
         with open_hosts(environment, front_end, lock=lock) as hosts:

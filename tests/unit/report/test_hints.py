@@ -100,7 +100,7 @@ def pyinfra_options() -> frozenset[str]:
 
 def test_runs_of_pyinfra_that_texts_name_can_be_typed() -> None:
     runs = [words for text in texts() for words in commands("pyinfra", text.words) if "-y" in words]
-    assert len(runs) > 3
+    assert runs
     assert {word for words in runs for word in words if word.startswith("-")} - pyinfra_options() == set()
     assert {words[-2].rpartition("/")[2] for words in runs} == {"inventory.py"}
     scripts = {name for text in texts() for name in re.findall(r"\bdeploy/([a-z_]+\.py)", text.words)}

@@ -76,7 +76,7 @@ def rendered(spec: ClusterSpec, name: str | None = None) -> str:
     if host is None:
         known = ", ".join(h.name for h in spec.hosts)
         raise PlanError("host-unknown", f"cluster.yml names no host {name!r}; it has {known}", hint="name one of these")
-    made = Environment(Path(), spec).blueprints.of(host)[spec.service_manager]
+    made = Environment(Path(), spec, makes_ca=False).blueprints.of(host)[spec.service_manager]
     return "".join(
         f"# {f.path} {f.owner}:{f.group} {f.mode}{' (secret)' if f.secret else ''}\n{_shown(f, spec.security)}\n"
         for f in made.files

@@ -79,13 +79,17 @@ def verify(environment: str, as_json: bool, **options: Any) -> None:
 @click.command()
 @environment_argument
 @json_flag
+@click.option("--hosts", is_flag=True, help="Log in to the hosts, and compare their files, kernel and services, too.")
 @flags(Command.DRIFT)
 @exits_with_code
-def drift(environment: str, as_json: bool, **options: Any) -> None:
-    """List differences between cluster.yml and the servers. Change nothing. For the hosts: deploy/drift.py."""
-    _read(Command.DRIFT, environment, as_json, options)
+def drift(environment: str, as_json: bool, hosts: bool, **options: Any) -> None:
+    """List differences between cluster.yml and the servers. Change nothing."""
+    _read(Command.DRIFT, environment, as_json, options, with_hosts=hosts)
 
 
-def _read(command: Command, environment: str, as_json: bool, options: dict[str, Any]) -> NoReturn:
-    request, loaded = parse_request(command, given_options(options)), read_environment(find_file(environment))
+def _read(
+    command: Command, environment: str, as_json: bool, options: dict[str, Any], *, with_hosts: bool = False
+) -> NoReturn:
+    request = replace(parse_request(command, given_options(options)), with_hosts=with_hosts)
+    loaded = read_environment(find_file(environment))
     show(run_here(loaded, request, as_json=as_json), loaded, request, as_json=as_json)

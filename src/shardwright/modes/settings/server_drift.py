@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from shardwright.engines import owner
 from shardwright.model.drift import Drift, Fix, Truth
-from shardwright.model.option_words import ENVIRONMENT, INVENTORY
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
@@ -68,7 +68,7 @@ def drift_findings(topology: Wanted, rows: Sequence[Drift], hosts: HostDrift | N
                 Severity.INFO,
                 topology.name,
                 "files, kernel and services of the hosts were not compared: that needs host access",
-                f"pyinfra -y {INVENTORY} deploy/drift.py",
+                f"shardwright drift {ENVIRONMENT} --hosts",
             )
         )
     looked = [t for t in _ORDER if t not in hosts.unseen] if hosts else [Truth.CLUSTER, Truth.SERVER]
