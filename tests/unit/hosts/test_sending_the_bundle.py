@@ -15,8 +15,9 @@ from shardwright.frontends.ansible.remote_script import Remote
 from shardwright.platforms.hosts.blueprint.model import BundleSource
 from shardwright.platforms.hosts.bootstrap import BEGINS, Root
 from shardwright.platforms.hosts.changes.actions import InstallBundle, ReloadManager
-from shardwright.platforms.hosts.changes.change_script import attachment, batch_script, read_result
+from shardwright.platforms.hosts.changes.change_script import batch_script, read_result
 from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.control.host_access import attachment_of
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.spec.model import HostSpec
@@ -53,14 +54,14 @@ def test_the_archive_arrives_whole_also_after_it_was_replaced(shell, blueprint, 
     for content in (random.randbytes(SIZE), b"another"):
         bundled = with_archive(blueprint, tmp_path, content)
         script = batch_script(INSTALL, bundled, "debian", "", lock_wait=0)
-        output = shell().change(HOST, script, seconds=60, attachment=attachment(INSTALL, bundled))
+        output = shell().change(HOST, script, seconds=60, attachment=attachment_of(INSTALL, bundled))
         assert read_result(output.lines, INSTALL, output.ok, output.errors).done == tuple(INSTALL)
         assert (tmp_path / "arrived").read_bytes() == content
 
 
 def test_other_batches_do_not_carry_the_archive(blueprint, tmp_path):
     reload = [Change(Stage.FILES, "reload", ReloadManager())]
-    assert attachment(reload, with_archive(blueprint, tmp_path, b"engine")) == b""
+    assert attachment_of(reload, with_archive(blueprint, tmp_path, b"engine")) == b""
 
 
 def test_memory_does_not_grow_by_an_archive_for_each_host(blueprint, tmp_path):
@@ -72,7 +73,7 @@ def test_memory_does_not_grow_by_an_archive_for_each_host(blueprint, tmp_path):
 
     def install(_):
         script = batch_script(INSTALL, bundled, "debian", "", lock_wait=0)
-        shell.change(HOST, script, seconds=60, attachment=attachment(INSTALL, bundled))
+        shell.change(HOST, script, seconds=60, attachment=attachment_of(INSTALL, bundled))
 
     shell = HostShell(SimpleNamespace(root=lambda host: Root(), run=run))
     tracemalloc.start()

@@ -9,11 +9,8 @@ from __future__ import annotations
 import base64
 import re
 import shlex
-import threading
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
-from pathlib import Path
 
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
@@ -51,7 +48,6 @@ from shardwright.spec.model import ServiceManager
 _LIBRARY = ("reason.sh", "services.sh", "apply.sh", "versions.sh", "packages.sh")
 _STATE = "state"
 _END = "SHARDWRIGHT_END_OF_CONTENT"
-_ENCODING = threading.Lock()
 _CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)
 
 
@@ -76,7 +72,7 @@ class BatchResult:
 
 
 def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, look: str, *, lock_wait: int) -> str:
-    """A script that makes `changes` in order and stops at the first failure. Send it with its `attachment`.
+    """A script that makes `changes` in order and stops at the first failure. A bundle needs its `payload`.
 
     Args:
         changes: of one stage.
@@ -95,14 +91,9 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
 
 
-def attachment(changes: Sequence[Change], blueprint: Blueprint) -> bytes:
-    """The lines that must follow `batch_script`: the bundle, if the batch installs it. All hosts share one object."""
-    if not any(isinstance(change.action, InstallBundle) for change in changes):
-        return b""
-    source = blueprint.engine.source
-    assert isinstance(source, BundleSource)
-    with _ENCODING:
-        return _encoded_archive(source.archive, source.sha256)
+def payload(archive: bytes) -> bytes:
+    """The lines that must follow a `batch_script` that installs this bundle."""
+    return b"#payload\n%b#end of payload\n" % base64.encodebytes(archive)
 
 
 def seed_library(blueprint: Blueprint) -> str:
@@ -151,11 +142,6 @@ def explain_failure(words: str, change: Change | None) -> Failure:
     return Failure(
         change, "change-failed", text, "fix what the message says, then run again: it skips what is already done"
     )
-
-
-@lru_cache(maxsize=1)
-def _encoded_archive(path: str, sha256: str) -> bytes:  # noqa: ARG001 - the file may be replaced between two runs
-    return b"#payload\n%b#end of payload\n" % base64.encodebytes(Path(path).read_bytes())
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,17 +6,21 @@ a batch, the batch itself ends by reading the state again. So a run that changes
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
+from pathlib import Path
 
 from shardwright.errors import ObservationError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
-from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
 from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.changes import batch_limits, change_script
+from shardwright.platforms.hosts.changes.actions import InstallBundle
 from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
 from shardwright.platforms.hosts.script_errors import change_error, subject
 from shardwright.platforms.hosts.state import host_questions, preflight
@@ -29,6 +33,8 @@ from shardwright.platforms.hosts.state.refused_changes import product_switches
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
+
+_ENCODING = threading.Lock()
 
 
 @dataclass
@@ -174,7 +180,7 @@ class HostAccess:
         again = batch_limits.needs_new_look(found)
         questions = self._questions(inspection.spec) if again else ""
         script = change_script.batch_script(found, blueprint, state.family, questions, lock_wait=lock_wait)
-        attachment = change_script.attachment(found, blueprint)
+        attachment = attachment_of(found, blueprint)
         inspection.unsure = True
         limit = batch_limits.batch_timeout(found, blueprint, lock_wait)
         output = self.shell.change(inspection.spec, script, seconds=limit, attachment=attachment)
@@ -201,6 +207,21 @@ class HostAccess:
 
     def _keep(self, inspection: HostInspection, state: HostState) -> None:
         inspection.keep(self.blueprints.fitting(inspection.spec, state), state)
+
+
+def attachment_of(found: Sequence[Change], blueprint: Blueprint) -> bytes:
+    """The bundle for `Shell.change`, if these changes install it. All hosts share one copy."""
+    if not any(isinstance(change.action, InstallBundle) for change in found):
+        return b""
+    source = blueprint.engine.source
+    assert isinstance(source, BundleSource)
+    with _ENCODING:
+        return _payload(source.archive, source.sha256)
+
+
+@lru_cache(maxsize=1)
+def _payload(archive: str, sha256: str) -> bytes:  # noqa: ARG001 - the file may be replaced between two runs
+    return change_script.payload(Path(archive).read_bytes())
 
 
 def unreadable(host: HostSpec, what: str, output: Output) -> ObservationError:
