@@ -26,15 +26,19 @@ README = ROOT / "README.md"
 FIRST_RUN = Path(__file__).with_name("first_run.txt")
 MAIN = "pyinfra -y inventories/local/inventory.py deploy/cluster.py"
 SHOWN = "/home/you/shardwright"
+OWN_PROJECT = "tests/integration/test_own_project_lab.py runs it on real hosts"
 NOT_RUN = {
     "scripts/demo": "makes .venv and runs MAIN; MAIN is run here",
     "scripts/test": "runs this very test",
     "export SHARDWRIGHT_PASSWORD=...": "only for the hosts below",
-    "pyinfra --dry inventories/cache/inventory.py deploy/cluster.py": "needs those hosts",
-    "pyinfra -y inventories/cache/inventory.py deploy/cluster.py": "needs those hosts",
-    "ansible-playbook -i inventories/cache roles/site.yml --check --diff": "needs those hosts",
-    "ansible-playbook -i inventories/cache roles/site.yml": "needs those hosts",
-    ".venv/bin/pyinfra -y inventories/staging/inventory.py deploy/cluster.py": "needs those hosts",
+    "pip install .": "tests/integration/test_first_minutes.py installs the wheel",
+    "pyinfra --dry inventory.py deploy.py": OWN_PROJECT,
+    "pyinfra -y inventory.py deploy.py": OWN_PROJECT,
+    "shardwright backup cache.yml --to /backups": OWN_PROJECT,
+    "pyinfra -y inventory.py deploy.py --data from_backup=/backups": OWN_PROJECT,
+    "shardwright plan cache": "needs those hosts",
+    "shardwright deploy cache": "needs those hosts",
+    "ansible-playbook -i inventories/cache/hosts.shardwright.yml shardwright.deploy.site": "needs those hosts",
 }
 
 
