@@ -307,7 +307,7 @@ class TestPackages:
         repository(three, "redis-server=5:7.0.99 redis-tools=5:7.0.99 hostname=99", "Depends: hostname (>= 99)")
         redis.write(redis.spec('{product: redis, version: "7.0", suite: own}'))
         shown = redis.run("cluster", "--dry")
-        assert "install redis-server redis-tools from own, which upgrades hostname 3." in shown.err, shown
+        assert "install redis-server redis-tools from own, which upgrades hostname 3." in shown.out, shown
         three.exec(["sh", "-c", "rm /etc/apt/sources.list.d/own.list; apt-get -q update"])
 
         two.exec(["sh", "-c", "apt-get -q update; apt-mark hold redis-server"])
@@ -541,7 +541,7 @@ def test_runs_over_ssh_exclude_one_another_whatever_their_limits(lab: Lab, three
     assert three.run().proved
     three.write(three.spec("bundled", "settings: {timeout: 7}"))
     dry = three.run("cluster", "--limit", "h2", "--dry")
-    assert set(re.findall(r"set timeout 7 on (\S+)", dry.err)) == {"h2:6379"}, dry
+    assert set(re.findall(r"set timeout 7 on (\S+)", dry.out)) == {"h2:6379"}, dry
     first = three.start("cluster", "--limit", "h2")
     assert first.stderr is not None
     for line in first.stderr:

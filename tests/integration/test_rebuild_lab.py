@@ -97,7 +97,7 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     assert "no member of shard-2 owns slots" in site.shardwright("status", ".").out
     refused = site.shardwright("restore", ".", "--from", str(torn), "--allow", "loses-shard")
     assert "[backup-damaged]" in refused.err, refused
-    said = site.shardwright("restore", ".", "--from", "sets", "--allow", "loses-shard", "--dry").err
+    said = site.shardwright("restore", ".", "--from", "sets", "--allow", "loses-shard", "--dry").out
     assert f"would restore the lost shards from sets/{good.name}" in said
     assert site.untouched(*(host for host in hosts if host not in (one, other)))
     said = succeed(site, "restore . --from sets --allow loses-shard")

@@ -237,7 +237,7 @@ def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, vi
                 assert " effect " in done.stdout, done.stderr
                 if (effect, moment, victim) == ("1:MEET", "before", "tool"):
                     told = local.shardwright(*COMMAND, "--allow", "loses-shard", "--dry")
-                    assert (told.code, "restore the keys of 5,461 slots" in told.err) == (0, True), told
+                    assert (told.code, "restore the keys of 5,461 slots" in told.out) == (0, True), told
             assert_restored(local, killed_pyinfra(local, "0", "after", victim, words))
         assert (seen["wrong"], seen["right"] > 0, seen["refused"] > 0) == (0, True, True)
         assert local.run("drift").code == 0

@@ -106,7 +106,7 @@ def test_without_append_only_files(backups: Backups, local: Local, shards: int, 
     """A server that saves nothing must not find the backup again at a later start."""
     shaped(local, shards, 0, f"persistence: {{aof: false, save: {save}}}")
     folder = backups.make(local.directory)
-    assert (SEEDED in restore(local, folder, "--dry").err, local.base.exists()) == (True, False)
+    assert (SEEDED in restore(local, folder, "--dry").out, local.base.exists()) == (True, False)
     done = restore(local, folder)
     assert (done.proved, COPIED in done.err) == (True, False), done
     assert_back(local, backups, shards)

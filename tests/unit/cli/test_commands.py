@@ -103,7 +103,7 @@ def test_options_of_our_commands_that_a_page_shows_are_there(page: str) -> None:
     shown |= set(re.findall(r"\(`(--[a-z-]+)`\)", text))
     groups = [main, *(command for command in main.commands.values() if isinstance(command, click.Group))]
     commands = [command for group in groups for command in group.commands.values()]
-    known = {option for command in commands for parameter in command.params for option in parameter.opts}
+    known = {option for command in commands for flag in command.params for option in flag.opts + flag.secondary_opts}
     assert shown - known == set()
 
 
@@ -157,8 +157,13 @@ def test_a_url_holds_the_user_and_the_password_escaped() -> None:
     assert one.url("ops@shop", Secret("a b")) == "redis://ops%40shop:a%20b@10.0.0.1:6379"
 
 
-def test_a_deploy_without_an_inventory_is_refused_with_the_line_that_writes_one(tmp_path: Path) -> None:
+def test_an_edited_script_without_an_inventory_is_refused_with_the_line_that_writes_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """pyinfra alone would do nothing and end with 0."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "deploy").mkdir()
+    (tmp_path / "deploy/cluster.py").write_text("from shardwright.deploys import cluster\ncluster(restart=False)\n")
     (tmp_path / "cluster.yml").write_text((INVENTORIES / "local" / "cluster.yml").read_text())
     done = run("deploy", str(tmp_path))
     assert done.exit_code == 2

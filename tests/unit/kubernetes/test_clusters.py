@@ -22,13 +22,12 @@ from shardwright.app.run import FrontEnd, run
 from shardwright.errors import ShardwrightError, SpecError
 from shardwright.frontends.cli import main
 from shardwright.model.certificates import Certificates
-from shardwright.model.progress import no_progress
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca
 from shardwright.platforms.kubernetes.control.label_nodes import label_nodes, node_labels
-from shardwright.platforms.kubernetes.control.lost_nodes import fence
+from shardwright.platforms.kubernetes.control.lost_nodes import fence, pods_to_fence
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.volumes import check_class, refuse_second_cluster
 from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods
@@ -78,13 +77,17 @@ def test_a_dry_deploy_shows_the_plan_and_writes_nothing(tmp_path: Path) -> None:
         (tmp_path / "config").write_text(CONFIG.replace("URL", there.url))
         file = tmp_path / "cluster.yml"
         file.write_text(SPEC.replace("resources:", f"kubeconfig: {tmp_path}/config\n  resources:"))
-        shown = [
-            CliRunner().invoke(main, [*words, str(file)], env={"SHARDWRIGHT_PASSWORD": CANARY})
-            for words in (["deploy", "--dry"], ["plan", "--full"])
-        ]
+
+        def previews():
+            verbs = (["deploy", "--dry"], ["plan", "--full"])
+            return [CliRunner().invoke(main, [*v, str(file)], env={"SHARDWRIGHT_PASSWORD": CANARY}) for v in verbs]
+
+        assert [(one.exit_code, "[storage-class-missing]" in one.stderr) for one in previews()] == [(4, True)] * 2
+        there.put("/apis/storage.k8s.io/v1/storageclasses/kept", {"metadata": DEFAULT, "reclaimPolicy": "Retain"})
+        before, shown = dict(there.objects), previews()
         assert "StatefulSet cache-shard-1" in shown[0].stdout
         assert (shown[0].stdout, shown[0].exit_code) == (shown[1].stdout, 0)
-        assert there.objects == {}
+        assert there.objects == before
 
 
 def test_clusters_of_one_name_in_two_namespaces_leave_each_other_their_nodes() -> None:
@@ -166,7 +169,7 @@ def test_the_configuration_keeps_appendonly_until_the_servers_are_switched() -> 
         platform = KubernetesPlatform(
             known.spec, api, clock, next(iter(known.mode.processes.values())), creates_pods=True
         )
-        platform.seats(no_progress)
+        platform.prepare(platform.inspect(), tuple)
         assert said() == ["# appendonly is being switched", "appendonly no"]
         platform.settle(Report("cache", "valkey", (), ()))
         assert said() == ["appendonly yes"]
@@ -198,7 +201,7 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
             known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())), creates_pods=True
         )
         with pytest.raises(ShardwrightError, match="cache has its data in namespace old") as refused:
-            platform.seats(no_progress)
+            platform.inspect()
         assert ("allow=starts-second-cluster" in refused.value.hint, writes(there)) == (True, [])
         refuse_second_cluster(api, known.spec, ("starts-second-cluster",))
         there.starting = 1  # this user may only list claims in one namespace
@@ -206,7 +209,7 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
         assert there.asked[-1] == f"GET {claims}"
         there.put(f"{path}/data-cache-shard-1-0", {})
         with pytest.raises(ShardwrightError, match="no default StorageClass"):
-            platform.seats(no_progress)
+            platform.inspect()
 
 
 def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> None:
@@ -262,7 +265,7 @@ def test_pods_of_a_silent_node_are_replaced_only_with_consent() -> None:
         there.put(f"{PODS}/cache-shard-1-0", POD)
         api = Api(there.login, "", VirtualClock())
         with pytest.raises(ShardwrightError, match="node n1 does not answer") as refused:
-            fence(api, read_pods(api, "cache"), ())
+            pods_to_fence(api, read_pods(api, "cache"), ())
         assert ("allow=fences-node" in refused.value.hint, writes(there)) == (True, [])
-        fence(api, read_pods(api, "cache"), ("fences-node",))
+        fence(api, pods_to_fence(api, read_pods(api, "cache"), ("fences-node",)))
         assert writes(there) == [f"DELETE {PODS}/cache-shard-1-0"]
