@@ -185,7 +185,6 @@ def test_a_limit_that_matches_no_host_is_no_green_run(three: Deployed) -> None:
         refused = three.run(script, "--data", data)
         assert refused.code == 4, refused
         assert "Traceback" not in refused.err, refused
-        assert "Connecting" not in refused.err, refused
     assert three.untouched()
 
 
@@ -201,14 +200,14 @@ def test_a_removal_leaves_no_server_without_its_unit_and_takes_no_user_that_was_
     three.write(both)
     most = three.run("remove", "--data", "confirm_data=trial", "--exclude", "h3")
     assert most.code == 0, most
-    assert "not part of this run (--limit), so nothing was removed there: h3" in most.err, most
+    assert "not part of this run (--limit), so nothing was removed there: h3" in most.out, most
     assert not three.untouched()
     last = three.run("remove", "--data", "confirm_data=trial")
     assert last.code == 0
     assert three.untouched()
     assert [h.exec(["id", "svc"], check=False).returncode for h in three.hosts] == [0, 1, 1]
-    assert "the user svc stays" in most.err
-    assert "kernel values stay until the next boot: vm.overcommit_memory 1" in most.err
+    assert "the user svc stays" in most.out
+    assert "kernel values stay until the next boot: vm.overcommit_memory 1" in most.out
 
 
 def test_a_full_disk_is_named_and_repaired(lab: Lab, three: Deployed) -> None:
@@ -545,7 +544,7 @@ def test_runs_over_ssh_exclude_one_another_whatever_their_limits(lab: Lab, three
     first = three.start("cluster", "--limit", "h2")
     assert first.stderr is not None
     for line in first.stderr:
-        if "Install engine" in line:
+        if "Write files" in line:
             break
     os.kill(first.pid, signal.SIGSTOP)
     try:

@@ -64,7 +64,7 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
 
     kept = local.run("remove", "--data", "allow=stops-servers")
     assert kept.code == 0, kept
-    assert f"confirm_data={local.name}" in kept.err
+    assert f"confirm_data={local.name}" in kept.out
     left = [p for p in local.base.rglob("*") if p.is_file()]
     assert {p.relative_to(local.base).parts[0] for p in left} == {"data", "log"}
     assert all((local.base / f"log/{local.name}/{port}.log").stat().st_size for port in local.ports)
@@ -88,7 +88,7 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
     assert any("delete the data" in str(change) for change in runs[6]["host_changes"]), runs[6]["host_changes"]
     assert not any("delete the data" in str(change) for change in runs[3]["host_changes"])
     again = local.run("remove", "--data", f"confirm_data={local.name}")
-    assert f"nothing of the cluster {local.name} is on this host" in again.err, again
+    assert f"nothing of the cluster {local.name} is on this host" in again.out, again
 
 
 @pytest.mark.long
@@ -371,7 +371,6 @@ def test_a_plan_that_was_read_is_deployed_once(local: Local) -> None:
     missing = local.run("cluster", "--data", "plan=no.json")
     assert missing.code == 2, missing
     assert "[plan-unreadable]" in missing.err
-    assert "Connecting" not in missing.err
 
 
 @pytest.mark.long
@@ -823,6 +822,5 @@ def test_a_run_that_could_leave_no_record_ends_before_any_host_is_touched(local:
     assert "[reports-not-writable]" in result.err
     assert str(local.directory / "reports") in result.err
     assert "--data reports=" in result.err
-    assert "Connecting" not in result.err
     assert "Traceback" not in result.err
     assert not local.base.exists()

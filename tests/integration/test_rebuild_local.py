@@ -71,7 +71,7 @@ def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path
         assert local.run().proved
         fill_in(local)
         saved = local.run("backup", "--data", "to=sets")
-        assert (saved.code, "backed up 600 keys" in saved.err) == (0, True), saved
+        assert (saved.code, "backed up 600 keys" in saved.out) == (0, True), saved
         refused = local.shardwright(*COMMAND)
         assert (refused.code, "[restore-not-empty]" in refused.err) == (4, True), refused
         held = {port: client("127.0.0.1", port).dbsize() for port in local.ports}

@@ -21,7 +21,7 @@ from shardwright.app.environment import topology_of
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.processes import processes
 from shardwright.platforms.hosts.blueprint.build import blueprint
-from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.spec.model import (
     ClusterSpec,

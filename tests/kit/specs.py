@@ -10,7 +10,7 @@ from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.processes import processes
 from shardwright.platforms.hosts.blueprint.build import blueprint
-from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
 from shardwright.spec.model import (

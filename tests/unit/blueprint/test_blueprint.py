@@ -16,7 +16,7 @@ from shardwright.errors import SpecError
 from shardwright.model.secret import Secret
 from shardwright.modes.cluster.processes import processes
 from shardwright.platforms.hosts.blueprint.build import blueprint
-from shardwright.platforms.hosts.blueprint.engine_source import engine_install
+from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
 from shardwright.spec.model import ClusterSpec, HostSpec, Paths, Persistence, Security, ServiceManager, Ssh
 from shardwright.spec.mounts import MountSpec

@@ -19,7 +19,7 @@ from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts import bus_probe
+from shardwright.platforms.hosts.control import bus_prober
 from shardwright.platforms.hosts.control.bus_prober import ShellProber
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product
 
@@ -35,8 +35,8 @@ def test_the_script_tells_an_open_port_from_a_closed_one() -> None:
         opened, shut = Seat("open", "h1"), Seat("shut", "h1")
         ports = {seat: s.getsockname()[1] for seat, s in ((opened, listening), (shut, bound))}
         places = {seat: Endpoint("127.0.0.1", 1, port) for seat, port in ports.items()}
-        output = here(bus_probe.probe_script(places.values()), bus_probe.probe_timeout(places.values()))
-        found = bus_probe.closed_ports(output.lines, places)
+        output = here(bus_prober.probe_script(places.values()), bus_prober.probe_timeout(places.values()))
+        found = bus_prober.closed_ports(output.lines, places)
     assert found is not None
     assert [target for target, _ in found] == [shut]
     assert "refused" in found[0][1].lower()
@@ -59,8 +59,8 @@ def test_with_tls_both_sides_must_accept_each_other(tmp_path: Path) -> None:
             running.callback(server.terminate)
             wait_for(partial(listens, port), f"openssl listens on {port}")
         places = {Seat(str(port), "h1"): Endpoint("127.0.0.1", 1, port) for port in ports[:3]}
-        output = here(bus_probe.probe_script(places.values(), str(tmp_path)), 60)
-    found = {target.name: reason for target, reason in bus_probe.closed_ports(output.lines, places) or ()}
+        output = here(bus_prober.probe_script(places.values(), str(tmp_path)), 60)
+    found = {target.name: reason for target, reason in bus_prober.closed_ports(output.lines, places) or ()}
     assert found.keys() == {str(port) for port in ports[1:3]}
     assert "verify error" in found[str(ports[1])]
     assert "alert" in found[str(ports[2])]
@@ -73,8 +73,8 @@ def listens(port: int) -> bool:
 
 def test_what_nobody_asked_for_is_passed_over_and_no_end_is_no_answer() -> None:
     places = {Seat("h1:6379", "h1"): Endpoint("10.0.0.1", 6379, 16379)}
-    assert bus_probe.closed_ports(["no-means"], places) is None
-    assert bus_probe.closed_ports(["closed\t10.0.0.9\t16379\tx", "closed\t10.0.0.1", "end"], places) == []
+    assert bus_prober.closed_ports(["no-means"], places) is None
+    assert bus_prober.closed_ports(["closed\t10.0.0.9\t16379\tx", "closed\t10.0.0.1", "end"], places) == []
 
 
 @pytest.fixture

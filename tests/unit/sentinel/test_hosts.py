@@ -11,7 +11,7 @@ from shardwright.app.adopt.sentinels import sentinel_spec
 from shardwright.app.environment import Environment
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.modes.sentinel.state import State
-from shardwright.platforms.hosts.drill_script import STRIKE, drill_script
+from shardwright.platforms.hosts.control.host_fault import STRIKE, drill_script
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ServiceManager

@@ -1,4 +1,4 @@
-"""Judges the certificates that servers present, and plans to reload them. Pure.
+"""Judges the TLS that servers offer, and plans to reload their certificates. Pure.
 
 A server reads its certificate only at its start or on command. A new file alone changes nothing.
 """
@@ -15,7 +15,9 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import LoadCertificate
 from shardwright.model.wording import count
+from shardwright.modes.security.tls_phases import AUTH, OPTIONS, Settings
 from shardwright.server.certificates import Fault, age_days, days_left, fingerprint, served_faults
+from shardwright.spec.tls_model import Tls
 
 WARN_DAYS = 30
 FAIL_DAYS = 7
@@ -103,3 +105,26 @@ def _stale(seat: Seat, who: str) -> Iterator[Finding]:
     text = f"the certificate of {who} is not the one that cluster.yml has for the host"
     hint = f"shardwright deploy {ENVIRONMENT}  lets the servers load it"
     yield Finding("tls-not-loaded", Severity.WARNING, str(seat), text, hint)
+
+
+def required_settings(tls: Tls) -> Settings:
+    """The settings that decide who can connect and how, with the values that `CONFIG GET` must return."""
+    return {
+        **OPTIONS,
+        **({} if tls.plain else {"port": "0"}),
+        **({"tls-auth-clients-user": "CN"} if tls.certificate_users else {}),
+        "tls-expected-peer-name": tls.peer_name,
+        "tls-replication": "yes",
+        "tls-cluster": "yes",
+        AUTH: tls.auth_clients.value,
+    }
+
+
+def setting_findings(required: Settings, running: Mapping[Seat, Settings]) -> Iterator[Finding]:
+    """One error for each server with other values. `running` has what servers know of these, and `cluster-enabled`."""
+    for seat, told in sorted(running.items()):
+        runs = {**OPTIONS, **told}
+        names = [name for name in required if name != "tls-cluster" or runs.get("cluster-enabled") == "yes"]
+        if wrong := [f"{n} is {runs.get(n)!r}, wanted {required[n]!r}" for n in names if runs.get(n) != required[n]]:
+            hint = f"shardwright deploy {ENVIRONMENT}  corrects it on hosts; on Kubernetes, delete the pod"
+            yield Finding("tls-settings", Severity.ERROR, str(seat), "; ".join(wrong), hint)

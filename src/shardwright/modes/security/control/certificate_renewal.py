@@ -16,8 +16,15 @@ from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence, refusal_of
 from shardwright.model.wording import count
-from shardwright.modes.security.served_certificates import LIMIT, LIMIT_PODS, findings, load_phases, outdated
-from shardwright.modes.security.tls_settings import required_settings, setting_findings
+from shardwright.modes.security.served_certificates import (
+    LIMIT,
+    LIMIT_PODS,
+    findings,
+    load_phases,
+    outdated,
+    required_settings,
+    setting_findings,
+)
 from shardwright.ports import Clock, Transport
 from shardwright.server.certificates import current_time
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
