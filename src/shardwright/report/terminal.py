@@ -10,7 +10,7 @@ import io
 import json
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TextIO
 
@@ -35,6 +35,9 @@ from shardwright.report.text import (
 _STYLES = {Severity.ERROR: "bold red", Severity.WARNING: "yellow", Severity.INFO: "blue", Severity.OK: "green"}
 BRIEF_ROWS = 6
 BRIEF_REPEATS = 2
+BRIEF_LINES = 14
+"""Lines for the table and the findings of a deploy that changed nothing. With progress and verdict, it prints 20."""
+TABLE_HEAD = 2
 _GOOD = (Verdict.PROVED, Verdict.DONE)
 
 
@@ -52,16 +55,21 @@ def report_table(
     """
     compared = report is not None and report.drift is not None
     rows = sum(max(1, len(shard.replicas)) for shard in report.shards) if report is not None else 0
-    if report is not None and report.drift:
-        print_drift(report.drift, console)
-    elif report is not None and rows and not compared and not (brief and rows > BRIEF_ROWS):
-        print_shards(report.shards, console, slots=bool(report.slots_wanted))
     severities = GRAVEST_FIRST[1:-1] if compared else GRAVEST_FIRST[:-1]
     findings = [finding for severity in severities for finding in of_severity(report, severity)] if report else []
-    for finding in _one_of_each_code(findings) if brief else findings:
-        _print(console, _finding(finding))
-    for warning in other_warnings(report, run):
-        _print(console, Text.assemble(("warning  ", _STYLES[Severity.WARNING]), printable(warning)))
+    findings = list(_one_of_each_code(findings)) if brief else findings
+    warnings = other_warnings(report, run)
+    remarks = [*map(_finding, findings), *map(_warning, warnings)]
+    has_table = rows > 0 and not compared and not (brief and rows > BRIEF_ROWS)
+    if brief and not run.changed:
+        has_table = has_table and TABLE_HEAD + rows + _height(remarks) <= BRIEF_LINES
+        remarks = remarks if _height(remarks) <= BRIEF_LINES else _shortened(findings, warnings)
+    if report is not None and report.drift:
+        print_drift(report.drift, console)
+    elif report is not None and has_table:
+        print_shards(report.shards, console, slots=bool(report.slots_wanted))
+    for remark in remarks:
+        _print(console, remark)
     if run.error:
         _print(console, Text.assemble(("error    ", _STYLES[Severity.ERROR]), printable(run.error.strip())))
     for line in advice:
@@ -82,6 +90,21 @@ def _one_of_each_code(findings: Iterable[Finding]) -> Iterator[Finding]:
             yield from (first, *others)
         else:
             yield replace(first, message=f"{first.message} (and {len(others)} more of this kind: see the report)")
+
+
+def _height(remarks: Iterable[Text]) -> int:
+    return sum(remark.plain.count("\n") + 1 for remark in remarks)
+
+
+def _shortened(findings: Sequence[Finding], warnings: Sequence[str]) -> list[Text]:
+    """The first findings and warnings without their hints, and a line that says what only the report has."""
+    remarks = [*(_finding(replace(finding, hint="")) for finding in findings), *map(_warning, warnings)]
+    shown = len(remarks)
+    while _height(remarks[:shown]) >= BRIEF_LINES:
+        shown -= 1
+    codes = ", ".join(dict.fromkeys(finding.code for finding in findings[shown:]))
+    more = f", and {len(remarks) - shown} more" if shown < len(remarks) else ""
+    return [*remarks[:shown], Text(f"the report has the hints{more}" + (f": {codes}" if codes else ""))]
 
 
 def console_on(stream: TextIO) -> Console:
@@ -190,6 +213,10 @@ def _escaped(event: ProgressEvent) -> str:
 def _print(console: Console, text: Text) -> None:
     """Prints without wrapping: lines in a log must stay whole, so that they can be searched."""
     console.print(text, soft_wrap=True)
+
+
+def _warning(text: str) -> Text:
+    return Text.assemble(("warning  ", _STYLES[Severity.WARNING]), printable(text))
 
 
 def _finding(finding: Finding) -> Text:

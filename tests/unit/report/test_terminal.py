@@ -203,3 +203,34 @@ def test_differences_fit_80_columns_as_a_table() -> None:
 def test_a_comparison_without_differences_says_so_in_its_last_line() -> None:
     text = shown(replace(samples.healthy(), drift=()), samples.run())
     assert text.splitlines()[-1].startswith("proved: no drift; 3 shards")
+
+
+def unchanged_deploy(shards: int, codes: int, hosts: int) -> list[str]:
+    """The end of a deploy that changed nothing, with `codes` kinds of warnings about each of `hosts`."""
+    warnings = tuple(
+        Finding(f"kind-{code}", Severity.WARNING, f"h{host}", f"it has {host} GB", "add more")
+        for code in range(codes)
+        for host in range(hosts)
+    )
+    healthy = samples.healthy()
+    report = replace(healthy, shards=healthy.shards[:1] * shards, findings=(*healthy.findings, *warnings))
+    run = replace(samples.run(), steps=(), host_changes=())
+    stream = io.StringIO()
+    report_table(report, run, Console(file=stream, width=80), advice=("connect: redis://h1:6379",), brief=True)
+    return stream.getvalue().splitlines()
+
+
+@pytest.mark.parametrize("shards", [3, 6, 30])
+@pytest.mark.parametrize(("codes", "hosts"), [(1, 60), (3, 2), (6, 6), (6, 2), (20, 60)])
+def test_a_deploy_that_changed_nothing_fits_a_screen_and_names_each_kind_of_warning(shards, codes, hosts) -> None:
+    lines = unchanged_deploy(shards, codes, hosts)
+    progress_lines = 2
+    assert progress_lines + len(lines) <= 20
+    assert set(re.findall(r"kind-\d+", "\n".join(lines))) == {f"kind-{code}" for code in range(codes)}
+    assert lines[-2] == "nothing was changed"
+
+
+def test_a_deploy_that_changed_nothing_keeps_table_and_hints_if_they_fit() -> None:
+    lines = unchanged_deploy(3, 2, 60)
+    assert lines[0].startswith("shard")
+    assert sum("hint: add more" in line for line in lines) == 2
