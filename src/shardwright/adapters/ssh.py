@@ -21,6 +21,8 @@ from shardwright.model.endpoint import Endpoint
 logging.getLogger("paramiko").addHandler(logging.NullHandler())  # it logs tracebacks of errors that it also raises
 
 KEEPALIVE_SECONDS = 5
+WAKE_SECONDS = 1
+"""How often an idle connection checks whether a keepalive is due. paramiko's 0.1 s keeps a CPU busy with many hosts."""
 DEAD_PEER_SECONDS = 20
 TCP_RXT_CONNDROPTIME = 0x80
 """What macOS has in place of `TCP_USER_TIMEOUT`, in seconds. Python has no name for it."""
@@ -43,6 +45,7 @@ def keep_alive(transport: Transport) -> None:
         keep_alive(stream.get_transport())
     elif isinstance(stream, socket.socket):
         with suppress(OSError):  # closed, or not TCP
+            stream.settimeout(WAKE_SECONDS)
             stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if hasattr(socket, "TCP_USER_TIMEOUT"):
                 stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_PEER_SECONDS * 1000)
