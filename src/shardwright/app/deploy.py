@@ -7,8 +7,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.app.idle_imports import importing_when_idle
 from shardwright.app.session import Session, Stage
 from shardwright.model.seat import Seat
+from shardwright.spec.model import Mode
+
+_LATER_IMPORTS = {
+    Mode.CLUSTER: ("shardwright.modes.cluster.control.run", "shardwright.adapters.resp"),
+    Mode.SENTINEL: ("shardwright.adapters.resp",),
+}
+"""Large modules that the stages after `inspect` import on first use."""
 
 
 def read_saved_plan(session: Session) -> None:
@@ -26,7 +34,8 @@ def take_lock(session: Session) -> None:
 
 def inspect(session: Session) -> None:
     """Look at all hosts or pods, and refuse what can't be deployed there."""
-    session.site.inspect(session)
+    with importing_when_idle(_LATER_IMPORTS[session.environment.spec.mode]):
+        session.site.inspect(session)
 
 
 def check_saved_plan(session: Session) -> None:

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from shardwright.adapters import run_metadata
 from shardwright.adapters.bounded_stream import Connect
 from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.tls_stream import TlsConnector
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
@@ -39,6 +38,7 @@ from shardwright.report import files as report_files
 from shardwright.report import ledger
 
 if TYPE_CHECKING:
+    from shardwright.adapters.resp import RespTransport
     from shardwright.app.plan import Preview
     from shardwright.app.restore.rebuild import Rebuild
     from shardwright.backups.control.set_reader import SetReader
@@ -185,6 +185,8 @@ class Session:
 
     def open_transport(self, login: Login | None) -> RespTransport:
         """Make a transport that logs in with only this login; None: that does not log in. The caller closes it."""
+        from shardwright.adapters.resp import RespTransport  # redis-py is slow to import
+
         return RespTransport(self.environment.addresses, login, connect=self.connect)
 
     def transport(self) -> RespTransport:
@@ -250,9 +252,10 @@ class Session:
         """Return what changes the ports and the encryption of running servers; None for pods, which must be stopped."""
         if self.environment.spec.kubernetes is not None:
             return None
-        assert isinstance(transport, RespTransport)
+        from shardwright.adapters.resp import RespTransport
         from shardwright.modes.security.control.tls_change import TlsChange
 
+        assert isinstance(transport, RespTransport)
         served = self.tls.served if self.tls is not None else None
         wanted = self.environment.blueprints.configurations
         return TlsChange(transport, RealClock(), wanted, transport.reconnect, served, self.platform.writes_files)

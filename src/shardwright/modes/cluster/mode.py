@@ -1,6 +1,6 @@
 """`ClusterMode`: implements `modes.mode.Mode` for Redis Cluster.
 
-Each use case is a module of `control`. Modules that few runs need are imported only when they run.
+Each use case is a module of `control`. It is imported only when it runs: loading a spec needs none of them.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
@@ -19,28 +20,19 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
-from shardwright.modes.cluster.control.observe import read_fitted_state
-from shardwright.modes.cluster.control.run import (
-    PlanPreview,
-    RunResult,
-    form_and_verify,
-    look_logged_in,
-    preview_plan,
-    verify_only,
-)
 from shardwright.modes.cluster.placement import place
 from shardwright.modes.cluster.planned_placement import planned_placement
 from shardwright.modes.cluster.platform_shards import require_apart
 from shardwright.modes.cluster.processes import processes
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.cluster.verify import verify
-from shardwright.modes.mode import DrillOrder
-from shardwright.modes.replication.stale_plan import refuse_stale_plan
-from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec
+
+if TYPE_CHECKING:
+    from shardwright.modes.cluster.control.run import PlanPreview, RunResult
+    from shardwright.modes.mode import DrillOrder
+    from shardwright.modes.run_context import RunContext
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,22 +83,31 @@ class ClusterMode:
 
     def preview_plan(self, context: RunContext) -> PlanPreview:
         """See `Mode.preview_plan`."""
+        from shardwright.modes.cluster.control.run import preview_plan
+
         require_apart(self.topology)
         return preview_plan(self._reached(context), context)
 
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.fit`."""
+        from shardwright.modes.cluster.control.run import preview_plan
+        from shardwright.modes.replication.stale_plan import refuse_stale_plan
+
         seen = preview_plan(self._reached(context), replace(context, supervisor=None))
         refuse_stale_plan(saved, seen.basis, seen.made)
 
     def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:
         """See `Mode.refuse_harmful_settings`."""
+        from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
+
         refuse_harmful_settings(self._reached(context), running, context)
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None
     ) -> RunResult:
         """See `Mode.deploy`."""
+        from shardwright.modes.cluster.control.run import form_and_verify
+
         require_apart(self.topology)
         return form_and_verify(
             self._reached(context),
@@ -118,6 +119,7 @@ class ClusterMode:
 
     def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
         """See `Mode.settled_shards`."""
+        from shardwright.modes.cluster.control.observe import read_fitted_state
         from shardwright.modes.cluster.settled_shards import settled_shards
 
         return settled_shards(*read_fitted_state(self.topology, transport))
@@ -130,10 +132,15 @@ class ClusterMode:
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""
+        from shardwright.modes.cluster.control.run import look_logged_in
+        from shardwright.modes.cluster.verify import verify
+
         return verify(*look_logged_in(self.topology, context))
 
     def verify(self, context: RunContext, *, extra_findings: Iterable[Finding]) -> RunResult:
         """See `Mode.verify`."""
+        from shardwright.modes.cluster.control.run import verify_only
+
         return verify_only(self.topology, context, canary=self.spec.canary, extra_findings=extra_findings)
 
     def drift(self, context: RunContext, *, hosts: HostDrift | None) -> RunResult:
