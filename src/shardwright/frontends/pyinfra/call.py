@@ -27,6 +27,7 @@ from shardwright.frontends.outcome_text import show_error, show_outcome
 from shardwright.frontends.pyinfra.command_line import CommandLine
 from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.frontends.pyinfra.inventory import login_errors
+from shardwright.frontends.pyinfra.stack_modules import cache_modules_of_stack
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.platform import LIMITED
 from shardwright.platforms.hosts.state.host_findings import LeftOut
@@ -87,6 +88,7 @@ class Call:
         previews = self.state.check_for_changes or (self.line is not None and self.line.dry)
         if previews and not self.state.is_executing and awaited <= self.callers.keys():
             self._preview()
+        cache_modules_of_stack()
         carry_out(
             call=self,
             name=arguments["name"] or f"shardwright: {self.request.command} {self.environment.spec.name}",
