@@ -5,20 +5,19 @@ A host without `shardwright_address` gets the address that ssh connects to. That
 
 from __future__ import annotations
 
-import os
 import shlex
 import socket
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
+from shardwright.adapters import ssh_config
 from shardwright.errors import Problem, SpecError
 from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, entry_of, in_order, is_ip, number, path_of, truth
+from shardwright.spec.model import Ssh
 from shardwright.spec.schema import InventorySection
 
-SSH_SECONDS = 10
 DNS_SECONDS = 15
 """Limit for all names together; they are looked up at the same time."""
 _FLAGS = {"-F": "config", "-J": "jump", "-i": "key", "-l": "user", "-p": "port"}
@@ -41,8 +40,12 @@ _CONVERSIONS: dict[str, Callable[[Any], Any]] = {
 """For each field of `ssh`, what makes its value from the inventory's."""
 
 
-def entries_of(hosts: Sequence[InventoryHost], tool: Tool, section: InventorySection) -> list[dict[str, Any]]:
+def entries_of(
+    hosts: Sequence[InventoryHost], tool: Tool, section: InventorySection, config: str | None
+) -> list[dict[str, Any]]:
     """The hosts as entries of a list of `hosts`, sorted by name, so that their order in the inventory has no effect.
+
+    `config` is the ssh configuration of hosts that name none; None: that of the user.
 
     Raises:
         SpecError: names every host that ssh does not reach, or that has no single address.
@@ -55,7 +58,7 @@ def entries_of(hosts: Sequence[InventoryHost], tool: Tool, section: InventorySec
     for entry in entries:
         if "instances" not in entry and "ports" not in entry:
             entry |= defaults
-    _add_addresses([entry for entry in entries if "address" not in entry])
+    _add_addresses([entry for entry in entries if "address" not in entry], config)
     return sorted(entries, key=lambda entry: in_order(entry["name"]))
 
 
@@ -103,8 +106,8 @@ def _ssh_arguments(text: str) -> dict[str, str]:
     return fields
 
 
-def _add_addresses(entries: Sequence[dict[str, Any]]) -> None:
-    names = [_host_name(entry["connect"], entry["ssh"].get("config")) for entry in entries]
+def _add_addresses(entries: Sequence[dict[str, Any]], config: str | None) -> None:
+    names = [_host_name(entry["connect"], entry["ssh"].get("config", config)) for entry in entries]
     addresses = _looked_up(name for name in names if not is_ip(name))
     problems = []
     for entry, name in zip(entries, names, strict=True):
@@ -122,20 +125,19 @@ def _add_addresses(entries: Sequence[dict[str, Any]]) -> None:
 
 
 def _host_name(target: str, config: str | None) -> str:
-    """The HostName that ssh uses for `target`; `target` itself if ssh can't tell."""
+    """The HostName that ssh uses for `target`. If the configuration can't be read, the login will say so."""
     if target == LOCAL:
         return "127.0.0.1"
-    own = os.path.expanduser("~/.ssh/config")
-    config = config or (own if os.path.isfile(own) else None)
-    words = ["ssh", "-G", *(("-F", config) if config else ()), "--", target]
     try:
-        done = subprocess.run(
-            words, capture_output=True, text=True, timeout=SSH_SECONDS, stdin=subprocess.DEVNULL, check=False
-        )
-    except (OSError, ValueError, subprocess.TimeoutExpired):
+        return ssh_config.resolve(target, Ssh(config=config), _parsed).hostname
+    except (OSError, ValueError):
         return target
-    lines = (line.partition(" ") for line in done.stdout.splitlines())
-    return next((value for option, _, value in lines if option == "hostname"), target)
+
+
+def _parsed(file: str, name: str) -> ssh_config.Options:
+    from shardwright.adapters.ssh_login import parsed_config  # slow to import, and only needed without the ssh program
+
+    return parsed_config(file, name)
 
 
 def _looked_up(names: Iterable[str]) -> dict[str, list[str] | str]:

@@ -40,7 +40,7 @@ def list_hosts(source: str, directory: Path | None = None) -> Inventory:
     if directory is not None and not os.path.isabs(source):
         env["PYTHONPATH"] = os.pathsep.join(filter(None, (os.environ.get("PYTHONPATH"), str(directory))))
     try:
-        done = inventory_program.run([sys.executable, "-m", _PROGRAM, source], env)
+        done = inventory_program.run([sys.executable, "-P", "-m", _PROGRAM, source], env)
     except TimeoutError as error:
         raise _failed(source, str(error)) from None
     try:

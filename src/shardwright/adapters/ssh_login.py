@@ -104,10 +104,11 @@ def _target(host: HostSpec) -> _Target:
 
 
 def _resolve(target: _Target) -> Login:
-    return ssh_config.resolve(target.name, target.ssh, _parsed)
+    return ssh_config.resolve(target.name, target.ssh, parsed_config)
 
 
-def _parsed(file: str, name: str) -> Options:
+def parsed_config(file: str, name: str) -> Options:
+    """The options of an ssh configuration for a name, as pyinfra reads them."""
     try:
         options = get_ssh_config(file).lookup(name)
     except Exception as error:  # pyinfra raises plain exceptions

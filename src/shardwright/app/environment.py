@@ -205,15 +205,20 @@ def read(
     else:
         path, file, text = source, str(source), None
     finder = HostFinder(path, running)
-    spec, warnings = spec_file.loads(
-        spec_text(path) if text is None else text,
-        file=file,
-        directory=path.absolute().parent,
-        env=env,
-        passwords=passwords,
-        read_secret=_read_secret,
-        find_hosts=finder,
-    )
+    try:
+        spec, warnings = spec_file.loads(
+            spec_text(path) if text is None else text,
+            file=file,
+            directory=path.absolute().parent,
+            env=env,
+            passwords=passwords,
+            read_secret=_read_secret,
+            find_hosts=finder,
+        )
+    except spec_file.TooFewHosts as error:
+        from shardwright.app.vanished_hosts import with_vanished_hosts  # it imports this module
+
+        raise (with_vanished_hosts(error, path) if passwords else error) from None
     return Environment(path, spec, warnings, text=text, origin=finder.origin)
 
 

@@ -12,6 +12,8 @@ from shardwright.errors import Problem, SpecError
 from shardwright.spec.inventory import Inventory
 from shardwright.spec.names import nearest
 from shardwright.spec.schema import InventorySection
+from shardwright.spec.spec_text import spec_text
+from shardwright.spec.yaml_lines import read_yaml
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +39,7 @@ class HostFinder:
     running: Inventory | None
     origin: Origin | None = None
 
-    def __call__(self, section: InventorySection) -> list[dict[str, Any]]:
+    def __call__(self, section: InventorySection, ssh_config: str) -> list[dict[str, Any]]:
         """The hosts of the section's group, as entries of a list of `hosts`.
 
         Raises:
@@ -53,7 +55,8 @@ class HostFinder:
             wanted = f"a group with hosts: {', '.join(inventory.groups) or 'there is none'}"
             hint = nearest(section.group, inventory.groups)
             raise SpecError([Problem("inventory-group-empty", "hosts.group", found, wanted, hint)])
-        return entries_of(members, inventory.tool, section)
+        config = os.path.join(self.path.absolute().parent, os.path.expanduser(ssh_config)) if ssh_config else None
+        return entries_of(members, inventory.tool, section, config)
 
     def _running(self, source: str) -> Inventory | None:
         """The running inventory, if it counts. One that shardwright made from specs only repeats their hosts."""
@@ -77,6 +80,20 @@ class HostFinder:
         from shardwright.adapters.inventory_files import read_inventory
 
         return read_inventory(source, section, self.path.absolute().parent)
+
+
+def takes_hosts_from(path: Path, inventory: str) -> bool:
+    """Whether the spec at `path` takes its hosts from this running inventory. Neither checks the spec nor runs anything.
+
+    Raises:
+        SpecError: the file can't be read.
+    """
+    data = read_yaml(spec_text(path)).data
+    hosts = data.get("hosts") if isinstance(data, dict) else None
+    if not isinstance(hosts, dict) or "group" not in hosts:
+        return False
+    named = hosts.get("inventory")
+    return not named or _same(source_of(str(named), path.absolute().parent), inventory)
 
 
 def source_of(text: str, directory: Path) -> str:

@@ -21,6 +21,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.shard_state import ShardState
+from shardwright.modes.replication.vanished_hosts import Vanished
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Fault, Load, Transport
 from shardwright.server.host_drift import HostDrift
@@ -134,6 +135,9 @@ class Mode(Protocol):
             PlanError: ``stale-plan``.
             ObservationError: a server did not answer.
         """
+
+    def vanished(self, transport: Transport) -> Sequence[Vanished]:
+        """The members that the running servers know, and that the spec's inventory no longer has."""
 
     def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:
         """Reject changed settings that would harm the data or the clients of `running` servers.

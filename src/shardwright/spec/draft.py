@@ -96,8 +96,11 @@ _WANTED = {
     "model_attributes_type": "a map",
 }
 S = TypeVar("S", bound=Section)
-FindHosts = Callable[[InventorySection], list[dict[str, Any]]]
-"""Returns the hosts of an inventory as entries of a list of `hosts`, or raises a `SpecError`."""
+FindHosts = Callable[[InventorySection, str], list[dict[str, Any]]]
+"""Returns the hosts of an inventory as entries of a list of `hosts`, or raises a `SpecError`.
+
+The second argument is the spec's `ssh.config`; empty if it has none.
+"""
 
 
 @dataclass(slots=True)
@@ -221,7 +224,7 @@ def _inventory(made: Draft, data: dict[str, Any], find_hosts: FindHosts | None) 
         made.refuse("wrong-type", ("hosts",), "an inventory", "a list of hosts: this command reads no inventory")
         return
     try:
-        entries = find_hosts(section)
+        entries = find_hosts(section, (made.get("ssh", SshSection) or SshSection()).config)
     except SpecError as error:
         for problem in error.problems:
             line = made.line(("hosts", problem.path.removeprefix("hosts.")))

@@ -7,7 +7,7 @@ fields; `checks`, `storage` and `security` check rules between them.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
@@ -39,6 +39,15 @@ from shardwright.spec.yaml_lines import read_yaml
 
 ReadSecret = Callable[[KubernetesSpec, str], Mapping[str, bytes]]
 """Returns the fields of the Kubernetes Secret with a name; none if it does not exist."""
+_SHORTAGES = {"not-enough-instances", "spread-infeasible"}
+
+
+class TooFewHosts(SpecError):
+    """All that is wrong is that an inventory has too few hosts for `spec`. One may have vanished from it."""
+
+    def __init__(self, problems: Iterable[Problem], spec: ClusterSpec, *, file: str) -> None:
+        super().__init__(problems, file=file)
+        self.spec = spec
 
 
 def load(path: Path | str, env: Mapping[str, str] | None = None) -> ClusterSpec:
@@ -118,11 +127,12 @@ def loads(
             made.read_secret = cache(partial(read_secret, pods))
         secrets = spec_security.check(made, known) | tls.passwords(made, known)
         named = users.check(made, known, secrets)
-    if made.problems:
+    if made.problems and not (made.inventory_names and {problem.code for problem in made.problems} <= _SHORTAGES):
         raise SpecError(made.problems, file=file)
-    return _spec(made, secrets, named, Path(file).name), tuple(
-        sorted(made.warnings, key=lambda p: (p.line, p.path, p.code))
-    )
+    spec = _spec(made, secrets, named, Path(file).name)
+    if made.problems:
+        raise TooFewHosts(made.problems, spec, file=file)
+    return spec, tuple(sorted(made.warnings, key=lambda p: (p.line, p.path, p.code)))
 
 
 def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...], file_name: str) -> ClusterSpec:

@@ -106,6 +106,13 @@ def user_name(text: str) -> str:
     return text
 
 
+def login_name(text: str) -> str:
+    """A user that exists already, such as ``jane.doe@example.com`` of a directory service."""
+    if not re.fullmatch(r"\w[\w.@-]{0,99}", text, re.ASCII):
+        raise refuse("user-malformed", _described(text), "1 to 100 of letters, digits and . _ @ -")
+    return text
+
+
 def variable_name(text: str) -> str:
     """The name of an environment variable."""
     if not _VARIABLE.fullmatch(text):

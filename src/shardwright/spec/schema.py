@@ -104,9 +104,19 @@ class HostSection(Section):
         return _instances_or_ports(data)
 
 
+class InventorySshSection(SshSection):
+    """The login that an inventory gave. It takes every user and path that the inventory's own tool takes."""
+
+    user: Annotated[str, AfterValidator(names.login_name)] = Field(default="", description="a login name")
+    key: str = Field(default="", description="path of a private key")
+    known_hosts: str = Field(default="", description="path of a known_hosts file")
+    config: str = Field(default="", description="path of an ssh configuration")
+
+
 class InventoryHostSection(HostSection):
     """A host that an inventory gave. Unlike a file, an inventory may hold a secret, and its order decides nothing."""
 
+    ssh: InventorySshSection = Field(default=InventorySshSection(), description="its login")
     sudo_password: InstanceOf[Secret] | None = None
     sentinel: bool = Field(default=False, description="whether it gets a Sentinel before other hosts do")
 

@@ -21,7 +21,7 @@ cache-?,10.0.0.1 {KEYS[2]}
 
 
 def login(name, **fields):
-    return ssh_config.resolve(name, Ssh(**fields), ssh_login._parsed)
+    return ssh_config.resolve(name, Ssh(**fields), ssh_login.parsed_config)
 
 
 @pytest.mark.skipif(not shutil.which("ssh-keygen"), reason="needs ssh-keygen")

@@ -74,9 +74,9 @@ cache = (
         "@ssh/c3",
         ("c2", {{"ssh_hostname": "192.0.2.2", "shardwright_address": ipaddress.ip_address("198.51.100.2"),
                 "shardwright_zone": "b", "shardwright_ports": (7000, 7002), "shardwright_leaving": True}}),
-        ("c1", {{"ssh_hostname": "192.0.2.1", "ssh_port": 2222, "ssh_key": "keys/id", "client": object()}}),
+        ("c1", {{"ssh_hostname": "192.0.2.1", "ssh_port": 2222, "ssh_key": "my keys/id", "client": object()}}),
     ],
-    {{"ssh_user": "ops", "api_token": "{SECRET}"}},
+    {{"ssh_user": "jane.doe", "api_token": "{SECRET}"}},
 )
 """,
     )
@@ -85,8 +85,8 @@ cache = (
     loaded = read(file)
     assert [(h.name, h.address, h.connect, h.zone, h.ports, h.leaving) for h in loaded.spec.hosts] == EXPECTED
     first, second, _ = (host.ssh for host in loaded.spec.hosts)
-    assert (first.user, first.port, second.port) == ("ops", 2222, 23)
-    assert (first.key, first.known_hosts) == (os.path.abspath("keys/id"), os.path.abspath("known"))
+    assert (first.user, first.port, second.port) == ("jane.doe", 2222, 23)
+    assert (first.key, first.known_hosts) == (os.path.abspath("my keys/id"), os.path.abspath("known"))
     assert first.sudo_password.reveal() == SECRET
     assert SECRET not in repr(loaded) + "".join(capfd.readouterr())
 
@@ -95,6 +95,19 @@ def test_a_pyinfra_function_beside_the_spec():
     write("site/cmdb.py", "def hosts():\n    return {'cache': [f'192.0.2.{n}' for n in (10, 9, 1)]}\n")
     file = write("site/cache.yml", json.dumps(spec("cmdb:hosts")))
     assert [host[:2] for host in summary(file)] == [(f"192.0.2.{n}",) * 2 for n in (1, 9, 10)]
+
+
+def test_an_inventory_that_loads_its_own_spec():
+    loads = "from shardwright.inventory import load_inventory\nglobals().update(load_inventory(__file__))\n"
+    write("inventory.py", "cache = ['192.0.2.1', '192.0.2.2', 'c3']\n" + loads)
+    assert len(summary(write("cluster.yml", json.dumps(spec("inventory.py"))))) == 3
+
+
+def test_an_alias_of_the_named_ssh_configuration():
+    write("site/ssh.conf", "Host c3\n  HostName 192.0.2.33\n")
+    source = {**BASE, "hosts": {"group": "cache", "instances": 3}, "ssh": {"config": "ssh.conf"}}
+    file = write("site/cache.yml", json.dumps(source))
+    assert read(file, running=running(c3={})).spec.hosts[0].address == "192.0.2.33"
 
 
 def test_an_ansible_directory_with_templates_and_a_vault(monkeypatch):

@@ -163,8 +163,8 @@ class HostSite:
         return PlaceForecast(name, tuple(changes), tuple(refusals), warnings=tuple(warnings))
 
     def rewriting(self, session: Session) -> tuple[Seat, ...]:
-        """See `Site.rewriting`."""
-        if not check_passwords.config_changes(self.inspections):
+        """See `Site.rewriting`. An inventory may have lost a host, so its servers are always asked first."""
+        if not check_passwords.config_changes(self.inspections) and not session.environment.spec.from_inventory:
             return ()
         return check_passwords.running_seats(self.inspections, session.environment.servers)
 

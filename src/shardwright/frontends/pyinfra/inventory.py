@@ -19,6 +19,7 @@ from pyinfra.context import ctx_state
 
 from shardwright.app import environment
 from shardwright.app.environment import Environment
+from shardwright.app.inventory_hosts import takes_hosts_from
 from shardwright.app.project import find_environment
 from shardwright.app.request import OPTIONS, Request
 from shardwright.app.run import FrontEnd, record_refusal
@@ -55,7 +56,8 @@ _LOADED: WeakKeyDictionary[State, _Loaded] = WeakKeyDictionary()
 def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hosts]:
     """The group of the cluster's hosts, for ``globals().update(load_inventory(__file__))`` in an inventory.py.
 
-    If the spec has mistakes, prints all of them and ends the process with exit code 2, before any connection.
+    If the spec has mistakes, prints all of them and ends the process with exit code 2, before any connection. If
+    the spec takes its hosts from the running inventory, there is nothing to add, and the result is empty.
 
     Args:
         inventory_file: a file beside the `cluster.yml`; or the spec itself, if its name ends with .yml or .yaml.
@@ -64,7 +66,10 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
     line, path = command_line(), Path(inventory_file).resolve()
     try:
         with unchanged():
-            loaded = environment.load(path if path.suffix in (".yml", ".yaml") else path.with_name("cluster.yml"))
+            spec = path if path.suffix in (".yml", ".yaml") else path.with_name("cluster.yml")
+            if line is not None and takes_hosts_from(spec, line.flags["inventory"]):
+                return {}
+            loaded = environment.load(spec)
             kubernetes = loaded.spec.kubernetes
             specs = kubernetes.nodes if kubernetes is not None and nodes else loaded.spec.hosts
             _refuse_unusable(loaded, specs)

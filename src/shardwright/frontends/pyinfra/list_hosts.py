@@ -12,6 +12,7 @@ import sys
 import traceback
 from typing import Any
 
+import pyinfra
 from pyinfra.api import State
 from pyinfra_cli import cli
 
@@ -28,6 +29,8 @@ def main(source: str) -> None:
         hosts = records_of(state.inventory, source).hosts
         answer["hosts"] = [{"name": host.name, "groups": host.groups, "variables": host.variables} for host in hosts]
 
+    pyinfra.is_cli = sys.dont_write_bytecode = True  # as the program pyinfra starts
+    sys.path.append(".")
     cli.print_inventory = keep
     try:
         cli.cli.main([source, "debug-inventory"], standalone_mode=False)

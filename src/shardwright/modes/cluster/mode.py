@@ -32,6 +32,7 @@ from shardwright.spec.model import ClusterSpec
 if TYPE_CHECKING:
     from shardwright.modes.cluster.control.run import PlanPreview, RunResult
     from shardwright.modes.mode import DrillOrder
+    from shardwright.modes.replication.vanished_hosts import Vanished
     from shardwright.modes.run_context import RunContext
 
 
@@ -95,6 +96,13 @@ class ClusterMode:
 
         seen = preview_plan(self._reached(context), replace(context, supervisor=None))
         refuse_stale_plan(saved, seen.basis, seen.made)
+
+    def vanished(self, transport: Transport) -> list[Vanished]:
+        """See `Mode.vanished`."""
+        from shardwright.modes.cluster.control.observe import read_state
+        from shardwright.modes.cluster.plan.vanished_nodes import vanished_nodes
+
+        return [*vanished_nodes(self.topology, read_state(self.topology, transport)).values()]
 
     def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:
         """See `Mode.refuse_harmful_settings`."""

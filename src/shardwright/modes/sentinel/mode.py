@@ -16,12 +16,14 @@ from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
+from shardwright.modes.replication.vanished_hosts import Vanished
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import run
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.processes import processes
 from shardwright.modes.sentinel.topology import Topology, place
+from shardwright.modes.sentinel.vanished_servers import vanished_servers
 from shardwright.modes.sentinel.verify import verify
 from shardwright.ports import Transport
 from shardwright.server.host_drift import HostDrift
@@ -89,6 +91,10 @@ class SentinelMode:
         """See `Mode.check_saved_plan`."""
         seen = self.preview_plan(replace(context, supervisor=None))
         refuse_stale_plan(saved, seen.basis, seen.made)
+
+    def vanished(self, transport: Transport) -> list[Vanished]:
+        """See `Mode.vanished`."""
+        return vanished_servers(self.topology, observe(self.topology, transport))
 
     def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:  # noqa: ARG002 - it asks all
         """See `Mode.refuse_harmful_settings`."""

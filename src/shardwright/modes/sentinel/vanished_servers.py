@@ -23,6 +23,16 @@ def vanished_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:
     """
     if topology.inventory_addresses is None:
         return ()
+    servers = vanished_servers(topology, state)
+    refuse_running(servers)
+    _refuse_moved_sentinels(topology, state)
+    return tuple(map(hazard_of, servers))
+
+
+def vanished_servers(topology: Topology, state: State) -> list[Vanished]:
+    """The servers that the Sentinels or replicas still know, and that the inventory no longer has."""
+    if topology.inventory_addresses is None:
+        return []
     ours = topology.inventory_addresses | _announced(state)
     answers: dict[Address, list[bool]] = defaultdict(list)
     primaries = {*state.named}
@@ -34,14 +44,11 @@ def vanished_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:
         if view.primary is not None:
             primaries.add(view.primary)
             answers[view.primary].append(view.primary_link_up)
-    servers = [
+    return [
         Vanished(address, "primary" if address in primaries else "replica", not any(answered))
         for address, answered in sorted(answers.items())
         if address not in ours
     ]
-    refuse_running(servers)
-    _refuse_moved_sentinels(topology, state)
-    return tuple(map(hazard_of, servers))
 
 
 def _announced(state: State) -> set[Address]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Hazard
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.refusals import lost_owners
@@ -12,19 +13,27 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.vanished_hosts import Vanished, hazard_of, refuse_running
 
 
-def vanished_hazards(topology: Topology, state: ClusterState) -> tuple[Hazard, ...]:
-    """A hazard for each vanished node that is down; ``loses-shard`` if its slots have no other copy.
+def vanished_nodes(topology: Topology, state: ClusterState) -> dict[NodeId, Vanished]:
+    """The nodes that others still know, and that the inventory no longer has.
 
     A node at a declared address has not vanished, nor has one without an address: a new server took its place.
+    """
+    declared = topology.inventory_addresses
+    if declared is None:
+        return {}
+    strangers = [s for s in state.strangers if s.address and (s.address, s.port) not in declared]
+    return {s.id: Vanished((s.address, s.port), _role(s, state), s.dead) for s in strangers}
+
+
+def vanished_hazards(topology: Topology, state: ClusterState) -> tuple[Hazard, ...]:
+    """A hazard for each vanished node that is down; ``loses-shard`` if its slots have no other copy.
 
     Raises:
         PlanError: ``host-vanished``: such a node runs.
     """
-    declared = topology.inventory_addresses
-    if declared is None:
+    nodes = vanished_nodes(topology, state)
+    if not nodes:
         return ()
-    strangers = [s for s in state.strangers if s.address and (s.address, s.port) not in declared]
-    nodes = {s.id: Vanished((s.address, s.port), _role(s, state), s.dead) for s in strangers}
     refuse_running([*nodes.values()])
     lost = {owner.id for owner in lost_owners(state)}
     hazards = {node_id: hazard_of(node) for node_id, node in nodes.items()}
