@@ -47,7 +47,7 @@ def vanished_servers(topology: Topology, state: State) -> list[Vanished]:
     return [
         Vanished(address, "primary" if address in primaries else "replica", not any(answered))
         for address, answered in sorted(answers.items())
-        if address not in ours
+        if address not in ours and address[1]  # a server that waits for its primary follows port 0
     ]
 
 
