@@ -1,37 +1,107 @@
 """Scripts that users write and name themselves: the function that is called decides, and every failure counts."""
 
+import json
+import re
 import shutil
+import signal
+import socket
 import subprocess
+import sys
+from contextlib import contextmanager
 
 import pytest
 import redis
-from tests.kit.environments import PYINFRA, ROOT, Result, client
+from tests.kit.environments import CANARY, PYINFRA, ROOT, Result, client
 from tests.kit.local_cluster import claimed
+from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 
 FAILING = 'from pyinfra.operations import server\n\nserver.shell(name="Fail", commands=["exit 7"])\n'
+IMPORTS = """\
+from pyinfra import host, local
+from pyinfra.api import deploy
+from pyinfra.operations import server
+from shardwright.deploys import cluster, verify
+"""
+RELEASED_RESTORE = '''\
+"""Deploy a new cluster with the data of a backup. Clients can't log in before all data is there:"""
+
+from shardwright.frontends.pyinfra.deploys import cluster
+
+cluster()
+'''
+OWN = "hosts.py"
+"""An inventory that does not import shardwright."""
 
 
 def with_scripts(local):
     shutil.copy(ROOT / "deploy/cluster.py", local.directory / "deploy.py")
     shutil.copy(ROOT / "deploy/remove.py", local.directory / "teardown.py")
     (local.directory / "app.py").write_text(FAILING)
+    (local.directory / OWN).write_text('cache = [("@local", {"servers": 1})]\n')
     return local
 
 
-def pyinfra(local, *words):
+def write(local, name, text):
+    (local.directory / name).write_text(IMPORTS + text)
+    return name
+
+
+def command(local, *words, typed="", **variables):
     done = subprocess.run(
-        [PYINFRA, "-y", "inventory.py", *words],
+        words,
         cwd=local.directory,
-        env=local.environ(),
-        stdin=subprocess.DEVNULL,
+        env=local.environ() | variables,
+        input=typed,
         capture_output=True,
         text=True,
         timeout=240,
         check=False,
     )
     return Result(done.returncode, done.stdout, done.stderr)
+
+
+def pyinfra(local, *words, inventory="inventory.py", **options):
+    return command(local, PYINFRA, "-y", inventory, *words, **options)
+
+
+def asking(local, *words, **options):
+    """pyinfra without -y, over the user's own inventory."""
+    return command(local, PYINFRA, OWN, *words, **options)
+
+
+@contextmanager
+def started(local, *words):
+    """pyinfra in the background, with an open standard input. Yields it, and the file of all its output."""
+    log = local.directory / "output"
+    with log.open("w") as output:
+        options = {"stdin": subprocess.PIPE, "stdout": output, "stderr": output}
+        with subprocess.Popen([PYINFRA, *words], cwd=local.directory, env=local.environ(), **options) as process:
+            try:
+                yield process, log
+            finally:
+                process.kill()
+
+
+@contextmanager
+def edited(local, more):
+    local.write(local.spec(more))
+    try:
+        yield
+    finally:
+        local.write(local.spec())
+
+
+@contextmanager
+def deployed_again(local):
+    """For a test that changes the shared cluster."""
+    yield
+    assert pyinfra(local, "deploy.py").proved
+
+
+def error_codes(result):
+    return re.findall(r"\[([a-z-]+)\]", result.err.partition("ERROR")[2])[:1]
 
 
 def answering(local):
@@ -85,14 +155,12 @@ def test_a_stale_plan_is_not_applied(running):
     before = setting(running, "maxmemory-samples")
     saved = running.shardwright("plan", "cluster.yml", "--out", "reviewed.json")
     assert saved.code == 0, saved
-    running.write(running.spec("settings: {maxmemory-samples: 9}"))
-    try:
-        result = pyinfra(running, "deploy.py", "--data", "plan=reviewed.json")
-    finally:
-        running.write(running.spec())
+    with edited(running, "settings: {maxmemory-samples: 9}"):
+        results = [pyinfra(running, "deploy.py", "--data", "plan=reviewed.json", *dry) for dry in ([], ["--dry"])]
     assert setting(running, "maxmemory-samples") == before != {"9"}
-    assert "[stale-plan]" in result.err, result
-    assert result.code == 4, result
+    for result in results:
+        assert "[stale-plan]" in result.err, result
+        assert result.code == 4, result
 
 
 def test_remove_needs_its_consent_under_any_name(running):
@@ -119,3 +187,220 @@ def test_a_failed_operation_after_ours_fails_the_run(running):
     result = pyinfra(running, "deploy.py", "app.py")
     assert result.code != 0, result
     assert answering(running) == running.ports
+
+
+def test_calls_work_wherever_operations_do(running):
+    write(running, "included.py", 'cluster("cluster.yml", name="Included")\n')
+    script = """
+import yaml
+
+@deploy("Tier")
+def tier():
+    verify(yaml.safe_load(open("cluster.yml")), name="Mapping")
+
+local.include("included.py")
+tier()
+with host.when(lambda: False):
+    cluster("cluster.yml", allow="stops-servers", name="Skipped")
+server.shell("echo {} >own-data".format(host.data.servers))
+"""
+    result = pyinfra(running, write(running, "nested.py", script), "--data", "servers=2", inventory=OWN)
+    assert result.code == 0, result
+    assert "included.py | Included" in result.err, result
+    assert "Tier | Mapping" in result.err, result
+    assert result.out.count("16,384 of 16,384 slots served") == 2, result
+    assert f"{running.name}: verify" in result.out, result
+    assert result.err.splitlines()[-1] == f"{running.name}: deploy did not run", result
+    assert (running.directory / "own-data").read_text() == "2\n"
+
+
+def test_the_prompt_shows_the_plan_and_the_result_drives_later_operations(running):
+    script = """
+cache = cluster("cluster.yml")
+server.shell(f"echo {' '.join(cache.urls)} >>changed", _if=cache.did_change)
+"""
+    script, log = write(running, "react.py", script), running.directory / "changed"
+    with deployed_again(running), edited(running, "settings: {maxmemory-samples: 8}"):
+        plan = running.shardwright("plan", "cluster.yml", "--full")
+        declined = asking(running, script, typed="no\n")
+        assert "maxmemory-samples" in plan.out, plan
+        assert declined.out == plan.out, declined
+        assert declined.code == 0, declined
+        assert setting(running, "maxmemory-samples") != {"8"}
+        assert not log.exists()
+
+        accepted = asking(running, script, typed="\n")
+        assert accepted.proved, accepted
+        assert setting(running, "maxmemory-samples") == {"8"}
+        again = pyinfra(running, script, inventory=OWN)
+        assert again.changed_nothing, again
+    assert log.read_text() == " ".join(f"redis://127.0.0.1:{port}" for port in running.ports) + "\n"
+
+
+def test_a_dry_run_fails_as_the_run_does_with_a_wrong_password(running):
+    wrong = {"SHARDWRIGHT_PASSWORD": CANARY[::-1]}
+    dry, run = asking(running, "deploy.py", "--dry", **wrong), pyinfra(running, "deploy.py", inventory=OWN, **wrong)
+    assert error_codes(dry) == error_codes(run) != [], (dry, run)
+    assert dry.code == run.code != 0, (dry, run)
+
+
+def test_a_dry_run_shows_a_harmful_setting_and_needs_its_consent(running):
+    with edited(running, "settings: {maxmemory: 1mb}"):
+        result = asking(running, "deploy.py", "--dry")
+    assert "maxmemory" in result.out, result
+    assert error_codes(result) == ["hazard-not-allowed"], result
+    assert result.code == 4, result
+
+
+def test_a_dry_run_only_warns_of_what_earlier_operations_may_change(bare):
+    with socket.create_server(("127.0.0.1", bare.ports[0])):
+        alone = asking(bare, "deploy.py", "--dry")
+        after = asking(bare, write(bare, "later.py", 'server.shell("true")\ncluster()\n'), "--dry")
+    assert error_codes(alone) == ["port-taken"], alone
+    assert alone.code != 0, alone
+    assert "[port-taken]" in after.out, after
+    assert after.code == 0, after
+
+
+@pytest.mark.parametrize(
+    ("argument", "reason"),
+    [
+        ('_chdir="/tmp"', "_chdir has no meaning"),
+        pytest.param("_retries=2", "_retries is 2", marks=pytest.mark.long),
+        pytest.param('alow="stops-servers"', "alow is no argument", marks=pytest.mark.long),
+    ],
+)
+def test_a_refused_argument_stops_the_users_operations_too(bare, argument, reason):
+    script = write(bare, "refused.py", f'server.shell("touch ran")\ncluster({argument})\n')
+    result = pyinfra(bare, script, inventory=OWN)
+    assert f"[option-refused] {reason}" in result.err, result
+    assert result.code == 4, result
+    assert not (bare.directory / "ran").exists()
+
+
+def test_ignored_errors_are_shown_and_later_operations_see_them(running):
+    script = (
+        'cache = cluster(plan="missing.json", _ignore_errors=True)\nserver.shell("touch seen", _if=cache.did_error)\n'
+    )
+    result = pyinfra(running, write(running, "ignore.py", script), inventory=OWN)
+    assert len(error_codes(result)) == 1, result
+    assert (running.directory / "seen").exists(), result
+    assert result.code == 0, result
+
+
+@pytest.mark.parametrize("mode", ["--dry", pytest.param("-y", marks=pytest.mark.long)])
+def test_an_exception_after_the_call_leaves_no_verdict(bare, mode):
+    result = asking(bare, write(bare, "raises.py", 'cluster()\nraise ValueError("mine")\n'), mode)
+    assert "ValueError: mine" in result.err, result
+    assert result.err.splitlines()[-1] == f"{bare.name}: deploy did not run", result
+    assert (result.code, result.out, answering(bare)) == (1, "", []), result
+
+
+def test_ctrl_c_at_the_prompt_ends_the_run(running):
+    with started(running, OWN, "deploy.py") as (process, log):
+        wait_for(lambda: "Press enter" in log.read_text(), "the prompt", 120)
+        process.send_signal(signal.SIGINT)
+        assert process.wait(60) == 130, log.read_text()
+    assert "[interrupted]" in log.read_text()
+
+
+@pytest.mark.long
+def test_ctrl_c_in_a_later_operation_keeps_the_verdict(running):
+    script = write(
+        running, "waits.py", 'cluster()\nserver.shell("touch waits; while test -e waits; do sleep 1; done")\n'
+    )
+    with started(running, "-y", OWN, script) as (process, log):
+        wait_for((running.directory / "waits").exists, "the last operation", 120)
+        process.send_signal(signal.SIGINT)
+        (running.directory / "waits").unlink()
+        assert process.wait(60) == 130, log.read_text()
+    assert "16,384 of 16,384 slots served" in log.read_text()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("words", "ran"), [([], False), (["-y"], True)])
+def test_json_output_is_only_pyinfras_json(running, words, ran):
+    result = asking(running, "deploy.py", "--json", *words)
+    assert (json.loads(result.out)["results"] is not None) == ran, result
+    assert ("16,384 of 16,384 slots served" in result.err) == ran, result
+    assert result.code == 0, result
+
+
+@pytest.mark.long
+def test_a_function_runs_from_pyinfras_command_line(running):
+    assert pyinfra(running, "shardwright.deploys.cluster", "spec=cluster.yml", inventory=OWN).proved
+
+
+def test_a_function_runs_through_pyinfras_api(running):
+    program = """
+from pyinfra.api import Config, Inventory, State
+from pyinfra.api.connect import connect_all
+from pyinfra.api.deploy import add_deploy
+from pyinfra.api.operations import run_ops
+from shardwright.deploys import cluster
+
+state = State(Inventory((["@local"], {})), Config())
+connect_all(state)
+add_deploy(state, cluster, "cluster.yml")
+run_ops(state)
+"""
+    result = command(running, sys.executable, "-c", program)
+    assert result.proved, result
+
+
+@pytest.mark.parametrize("inventory", ["both.py", pytest.param(OWN, marks=pytest.mark.long)])
+def test_two_clusters_on_the_same_host_are_both_deployed(running, tmp_path, inventory):
+    with claimed(tmp_path) as second:
+        specs = [str(local.directory / "cluster.yml") for local in (running, second)]
+        loads = "".join(f"globals().update(load_inventory({spec!r}))\n" for spec in specs)
+        (running.directory / "both.py").write_text(f"from shardwright.inventory import load_inventory\n{loads}")
+        script = write(running, "two.py", "".join(f"cluster({spec!r})\n" for spec in specs))
+        result = pyinfra(running, script, inventory=inventory)
+        assert result.code == 0, result
+        for local in (running, second):
+            nodes = client("127.0.0.1", local.ports[0]).cluster("nodes")
+            assert sorted(nodes) == [f"127.0.0.1:{port}" for port in local.ports]
+            assert f"{local.name}: deploy" in result.out, result
+        if inventory != OWN:
+            assert error_codes(pyinfra(running, "deploy.py", inventory=inventory)) == ["spec-ambiguous"]
+
+
+@pytest.mark.parametrize("verbose", [[], pytest.param(["-v"], marks=pytest.mark.long)])
+def test_shardwright_deploy_runs_the_projects_edited_script(running, verbose):
+    (running.directory / "deploy").mkdir(exist_ok=True)
+    script = write(running, "deploy/cluster.py", 'cluster()\nserver.shell("echo mine >edited", name="My own step")\n')
+    try:
+        result = running.shardwright("deploy", "cluster.yml", *verbose)
+    finally:
+        (running.directory / script).unlink()
+    (running.directory / "edited").unlink()
+    assert result.proved, result
+    assert "My own step" in result.err, result
+    assert ("Grand total" in result.err) == bool(verbose), result
+
+
+def test_the_released_restore_script_deploys_no_empty_cluster(bare):
+    (bare.directory / "rebuild.py").write_text(RELEASED_RESTORE)
+    result = pyinfra(bare, "rebuild.py")
+    assert answering(bare) == [], result
+    assert "from_backup" in result.err, result
+    assert result.code == 4, result
+
+
+@pytest.mark.long
+def test_mypy_checks_a_users_script(tmp_path):
+    script = """\
+from pyinfra.operations import server
+from shardwright.deploys import backup, cluster
+
+cache = cluster("cache.yml", allow=["stops-servers"], restart=False, _sudo=True, _if=lambda: True)
+backup({"name": "cache"}, to="backups", keep=7, _if=cache.did_change)
+server.shell(commands=list(cache.urls), _if=cache.did_change)
+cluster("cache.yml", restart="no")
+cluster("cache.yml", alow="stops-servers")
+cluster("cache.yml", _chdir="/")
+"""
+    (tmp_path / "deploy.py").write_text(script)
+    words = [sys.executable, "-m", "mypy", "--follow-imports=silent", "deploy.py"]
+    done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=280, check=False)
+    assert re.findall(r"^deploy.py:(\d+): error", done.stdout, re.MULTILINE) == ["7", "8", "9"], done.stdout

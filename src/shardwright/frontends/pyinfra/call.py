@@ -16,6 +16,7 @@ from typing import Any
 from gevent.lock import Semaphore
 from pyinfra import logger
 from pyinfra.api import FunctionCommand, Host, State, operation
+from pyinfra.api.operation import OperationMeta
 from pyinfra.context import ctx_host
 
 from shardwright.app.environment import Environment
@@ -24,7 +25,7 @@ from shardwright.app.run import FrontEnd, Outcome, record_refusal, run
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError, PlanError, ShardwrightError, merged
 from shardwright.frontends.outcome_text import show_error, show_outcome
-from shardwright.frontends.pyinfra.command_line import CommandLine
+from shardwright.frontends.pyinfra.command_line import CommandLine, unsupported
 from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.frontends.pyinfra.inventory import login_errors
 from shardwright.frontends.pyinfra.stack_modules import cache_modules_of_stack
@@ -65,6 +66,7 @@ class Call:
     _unsettled: set[Host] = field(default_factory=set)
     _conditions: dict[Host, bool] = field(default_factory=dict)
     _operation: str | None = None
+    _detected: dict[Host, OperationMeta] = field(default_factory=dict)
     _previewed: bool = False
     _turn: Semaphore = field(default_factory=Semaphore)
 
@@ -81,6 +83,7 @@ class Call:
         """
         if not self.callers and self.line is not None:
             self.line.endings.append(self._end)
+            self.line.calls += 1
         self.callers[host] = arguments
         if host.op_hash_order:
             self._unsettled.add(host)
@@ -89,7 +92,7 @@ class Call:
         if previews and not self.state.is_executing and awaited <= self.callers.keys():
             self._preview()
         cache_modules_of_stack()
-        carry_out(
+        self._detected[host] = carry_out(
             call=self,
             name=arguments["name"] or f"shardwright: {self.request.command} {self.environment.spec.name}",
             _if=[lambda: self._takes_part(host)] if arguments["_if"] else [],
@@ -98,6 +101,8 @@ class Call:
             _serial=False,
             _retries=0,
         )
+        if not hasattr(self._detected[host], "_maybe_is_change"):
+            raise unsupported("detects changes")
         self._operation = self._operation or host.op_hash_order[-1]
         if self._operation != host.op_hash_order[-1]:
             text = f"hosts call this function for {self.environment.spec.name} at different places of the script"
@@ -140,8 +145,15 @@ class Call:
         if not self._previewed:
             self._previewed = True
             self._run(replace(self.request, dry=True))
+            self._correct_detected_changes()
             if self.line is None or not self.line.dry:  # the user reads it before the prompt
                 self._show()
+
+    def _correct_detected_changes(self) -> None:
+        """Put the preview into pyinfra's table and JSON. It has asked the earlier hosts before there was one."""
+        if self.state.check_for_changes:
+            for host, detected in self._detected.items():
+                detected._maybe_is_change = self.failed or self._changes(host)
 
     def _execute(self) -> None:
         self.executed = True
@@ -172,6 +184,7 @@ class Call:
                 begun=self._watch,
             )
             try:
+                self._watch(None)
                 self._require_hosts(request, front_end, connections)
                 has_work = bool(included) or not self.environment.spec.hosts
                 self.outcome = run(self.environment, request, front_end) if has_work else None
@@ -179,7 +192,7 @@ class Call:
             except ShardwrightError as error:
                 self.error = error
             finally:
-                self._watch(None)
+                self._watch(None, working=False)
 
     @property
     def _any_password(self) -> str | None:
@@ -187,9 +200,9 @@ class Call:
         passwords = {arguments["_sudo_password"] for arguments in self.callers.values()}
         return passwords.pop() if len(passwords) == 1 else None
 
-    def _watch(self, session: Session | None) -> None:
+    def _watch(self, session: Session | None, *, working: bool = True) -> None:
         if self.line is not None:
-            self.line.session = session
+            self.line.session, self.line.working = session, working
 
     def _require_hosts(self, request: Request, front_end: FrontEnd, connections: PyinfraConnections) -> None:
         """Refuse the run if pyinfra has lost one of its hosts. Kubernetes nodes matter only to a deploy.
@@ -220,12 +233,12 @@ class Call:
     def _end(self) -> int:
         """Print the result when pyinfra ends, and return the exit code."""
         assert self.line is not None
-        if self.line.dry and not self.line.failed:
+        if self.line.dry and not self.line.failed and not self.line.aborted:
             self._preview()  # still due if the script leaves out a host of the cluster
         elif not self.executed:
-            if self._previewed and not self.state.is_executing:
-                return 0  # the user has declined at the prompt
-            if self.line.failed or not any(member in self.state.failed_hosts for member in self.members.values()):
+            declined = self._previewed and not self.state.is_executing
+            lost_hosts = any(member in self.state.failed_hosts for member in self.members.values())
+            if declined or self.line.failed or not lost_hosts:
                 print(f"{self.environment.spec.name}: {self.request.command} did not run", file=sys.stderr)
                 return 0
             self.outcome, self.error = None, None
@@ -245,8 +258,11 @@ class Call:
 
     def _show(self) -> None:
         machine_reads = self.line is not None and self.line.flags["json_output"]
+        stream = sys.stderr if machine_reads else sys.stdout
+        if self.line is not None and self.line.calls > 1:
+            print(f"\n{self.environment.spec.name}: {self.request.command}", file=stream, flush=True)
         if self.outcome is not None:
-            show_outcome(self.outcome, self.environment, sys.stderr if machine_reads else sys.stdout)
+            show_outcome(self.outcome, self.environment, stream)
         elif self.error is None:
             logger.warning(
                 f"{self.environment.spec.name}: none of its hosts takes part, so nothing was done or checked"

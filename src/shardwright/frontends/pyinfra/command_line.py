@@ -45,18 +45,25 @@ class CommandLine:
     Attributes:
         flags: its parameters, as click has parsed them.
         endings: called in order when pyinfra has printed its last line. Each prints a result, and returns an exit code.
+        working: whether a request or its preview is running.
         session: the session that a signal would interrupt; None between them.
         began: whether a deploy script has called one of shardwright's functions.
+        calls: how many calls the scripts have made. Each counts once for all hosts.
         failed: whether shardwright has made pyinfra fail, which then has nothing to add.
+        aborted: whether an exception or a signal has ended pyinfra.
     """
 
     command: ClassVar[Command | None] = None
     """The verb, if `shardwright` has started pyinfra. It is for the record of a run that reaches no script."""
     flags: Mapping[str, Any]
     endings: list[Callable[[], int]] = field(default_factory=list)
+    working: bool = False
     session: Session | None = None
     began: bool = False
+    calls: int = 0
     failed: bool = False
+    aborted: bool = False
+    _signal: signal.Signals | None = None
     _ending: bool = False
 
     @property
@@ -107,19 +114,30 @@ class CommandLine:
     def _end(self) -> None:
         """Print the results, and exit with the highest of their codes; if that is 0, as pyinfra would."""
         pending = sys.exception()
-        if not self.endings:
+        if not self.endings and self._signal is None:
             return
         self._ending = True
+        self.aborted = self._signal is not None or isinstance(pending, click.ClickException)
         own = 0
         if isinstance(pending, click.ClickException):
             own = pending.exit_code
             if not (self.failed and isinstance(getattr(pending, "exception", None), PyinfraError | EOFError)):
                 pending.show()
-        elif isinstance(pending, SystemExit) and pending.code and not self.failed:
+        elif isinstance(pending, SystemExit) and pending.code and not self.failed and not self.aborted:
             print("pyinfra has failed on a host, see above; so the exit code is not 0", file=sys.stderr)
-        code = max([ending() for ending in self.endings])
-        if code or own:
+        code = max([ending() for ending in self.endings], default=0)
+        if self._signal is not None:
+            show_error(interrupted(self._signal.name), sys.stderr)
+        elif code or own:
             raise SystemExit(code or own)
+
+    def _on_signal(self, number: int, _: FrameType | None) -> None:
+        """Interrupt the request. Without one, exit here: pyinfra may wait at a prompt, where no other greenlet runs."""
+        if self.working:
+            gevent.spawn(self._interrupt, signal.Signals(number))  # in a greenlet of its own, because it writes files
+        elif not self._ending:
+            self._signal = signal.Signals(number)
+            raise SystemExit(128 + number)
 
     def _interrupt(self, number: signal.Signals) -> None:
         """Write the record, and exit with the code that shells expect for this signal. pyinfra would exit with 0."""
@@ -151,8 +169,8 @@ def command_line() -> CommandLine | None:
         context.call_on_close(line._end)
         outlive_readers()
         spinner.calm()
-        for number in (signal.SIGINT, signal.SIGTERM):  # in a greenlet of its own, because it writes files
-            signal.signal(number, lambda n, _: gevent.spawn(line._interrupt, signal.Signals(n)))
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, line._on_signal)
     known: CommandLine = context.meta[_KEY]
     return known
 

@@ -1,12 +1,13 @@
 """`load_inventory`: pyinfra's inventory, made from the `cluster.yml` next to it. It holds the hosts' logins.
 
 pyinfra reads no deploy script if no host is left: after a mistyped inventory or limit, or if no login works. Only the
-functions here can turn that into an error with shardwright's code, because they run earlier. They need the one private
-hook of this package: pyinfra has no callback for the moment between its inventory and its first connection.
+functions here can turn that into an error with shardwright's code, because they run earlier. They need a private
+hook: pyinfra has no callback for the moment between its inventory and its first connection.
 """
 
 from __future__ import annotations
 
+import shlex
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -99,7 +100,7 @@ def refuse_others() -> None:
         assert line is not None
         try:
             if len(state.inventory) == 0:
-                raise _not_ours(line.flags["inventory"])
+                raise _without_hosts(line.flags["inventory"])
             if state not in _LOADED:
                 line.check_limits(state.inventory)
         except ShardwrightError as error:
@@ -158,6 +159,13 @@ def reports_of(data: Mapping[str, object], options: Mapping[str, object]) -> Pat
     return Path(str(data.get("reports") or options.get("reports") or "reports")).expanduser()
 
 
+def unclaimed_names(state: State) -> list[str]:
+    """The names of ``--data`` that may be mistyped options. The others override data that the inventory has."""
+    inventory = state.inventory
+    known = {*inventory.data, *(name for host in inventory for name in (*host.host_data, *host.group_data))}
+    return [name for name in inventory.override_data if name not in known]
+
+
 def _after_init(state: State, then: Callable[[], None]) -> None:
     """Call `then` when pyinfra knows its hosts and limits, before it connects."""
     initialise = getattr(state, "init", None)
@@ -181,7 +189,7 @@ def _check_early(state: State, line: CommandLine) -> None:
     data = state.inventory.override_data
     try:
         with unchanged():
-            check_names(data, OPTIONS)
+            check_names(unclaimed_names(state), OPTIONS)
             for name in ("allow", "bandwidth", "restart", "rebalance_primaries", "apt_lock_wait"):
                 if name in data:
                     OPTIONS[name].read(name, data[name])
@@ -213,6 +221,14 @@ def _record(state: State, line: CommandLine, error: ShardwrightError) -> None:
     reports = reports_of(state.inventory.override_data, {})
     request = Request(line.command or Command.PYINFRA, line.dry or not line.runs_scripts, reports=reports)
     record_refusal(_LOADED[state].clusters[0][0], request, FrontEnd(), error)
+
+
+def _without_hosts(inventory: str) -> SpecError:
+    if Path("inventories").is_dir():
+        return _not_ours(inventory)
+    found = f"{inventory}: {'no hosts' if Path(inventory).exists() else 'no such file'}"
+    hint = f"check the path; pyinfra {shlex.quote(inventory)} debug-inventory  lists the hosts"
+    return SpecError([Problem("inventory-not-ours", "", found, "an inventory with hosts", hint)], file="command line")
 
 
 def _not_ours(inventory: str) -> SpecError:

@@ -30,7 +30,7 @@ from shardwright.frontends.pyinfra import global_arguments
 from shardwright.frontends.pyinfra.call import Call
 from shardwright.frontends.pyinfra.command_line import CommandLine, command_line
 from shardwright.frontends.pyinfra.global_arguments import GlobalArguments
-from shardwright.frontends.pyinfra.inventory import default_cluster, reports_of
+from shardwright.frontends.pyinfra.inventory import default_cluster, reports_of, unclaimed_names
 from shardwright.frontends.pyinfra.members import load_cluster
 from shardwright.model.run import Command
 
@@ -256,17 +256,10 @@ def _request(command: Command, options: Mapping[str, object], state: State, line
     if line is not None:
         line.check_order()
         line.check_limits(state.inventory)
-    check_names([name for name in data if not _is_users(name, state)], NAMES[command])
+    check_names(unclaimed_names(state), NAMES[command])
     given = {**options, **data}
     given["allow"] = [*_listed(options.get("allow")), *_listed(data.get("allow"))]
     return parse_request(command, given)
-
-
-def _is_users(name: str, state: State) -> bool:
-    """Whether the inventory has data of this name. Then ``--data`` overrides that, and it is no mistyped option."""
-    return name in state.inventory.data or any(
-        name in host.host_data or name in host.group_data for host in state.inventory
-    )
 
 
 def _listed(value: object) -> list[object]:
