@@ -33,12 +33,16 @@ class BenchmarkError(RuntimeError):
 
 @dataclass(frozen=True)
 class Ran:
-    """The result of a command. `wall` and `cpu` (user + sys) are in seconds. `text` has stdout and stderr."""
+    """The result of a command. `wall` and `cpu` (user + sys) are in seconds. `text` has stdout and stderr.
+
+    `memory` is the peak resident memory of its largest process, in MB.
+    """
 
     code: int
     wall: float
     cpu: float
     text: str
+    memory: float
 
 
 def run(
@@ -70,7 +74,7 @@ def run(
             raise BenchmarkError(f"{words[0]}: not done after {limit:g} s")
         out.seek(0)
         text = out.read().decode(errors="replace")
-    return Ran(process.returncode, wall, used.ru_utime + used.ru_stime, text)
+    return Ran(process.returncode, wall, used.ru_utime + used.ru_stime, text, used.ru_maxrss * 1024 / 1e6)
 
 
 @dataclass(frozen=True)

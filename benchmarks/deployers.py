@@ -45,13 +45,21 @@ def environment(**more: str) -> dict[str, str]:
 
 
 class Shardwright:
-    """Deploys by shardwright with pyinfra. This installs and starts the servers, forms the cluster and verifies it."""
+    """Deploys by shardwright with pyinfra. This installs and starts the servers, forms the cluster and verifies it.
+
+    Args:
+        directory: for the environment.
+        hosts: each gets one server.
+        checkout: another checkout of shardwright to run, with its `.venv`; None for this one.
+    """
 
     name, engine, port = "bench", '{product: redis, version: "7.0"}', PORT
 
-    def __init__(self, directory: Path, hosts: Sequence[LabHost]) -> None:
+    def __init__(self, directory: Path, hosts: Sequence[LabHost], checkout: Path | None = None) -> None:
         self.hosts = hosts
         self._directory = directory
+        self._checkout = checkout or ROOT
+        self._programs = checkout / ".venv" / "bin" if checkout else Path(sys.executable).parent
         directory.mkdir(parents=True, exist_ok=True)
         ssh = {"key": hosts[0].ssh_key, "known_hosts": hosts[0].known_hosts}
         head = SPEC.format(name=self.name, engine=self.engine, shards=len(hosts) // 2, **ssh)
@@ -70,7 +78,11 @@ class Shardwright:
 
     def deploy(self) -> Ran:
         """A complete deploy, as in the README."""
-        return self._pyinfra(self._directory / "inventory.py", ROOT / "deploy" / "cluster.py")
+        return self._pyinfra(self._directory / "inventory.py", self._checkout / "deploy" / "cluster.py")
+
+    def own_command(self) -> Ran:
+        """The same deploy by ``shardwright deploy``."""
+        return self._run("shardwright", "deploy", self._directory)
 
     def floor(self) -> Ran:
         """The cost of pyinfra itself: run a command that does nothing on every host."""
@@ -84,11 +96,13 @@ class Shardwright:
         )
 
     def _pyinfra(self, *words: str | Path) -> Ran:
-        program = Path(sys.executable).with_name("pyinfra")
+        return self._run("pyinfra", "-y", *words)
+
+    def _run(self, program: str, *words: str | Path) -> Ran:
         env = environment(SHARDWRIGHT_PASSWORD=PASSWORD)
-        ended = run([program, "-y", *words], env=env, cwd=self._directory)
+        ended = run([self._programs / program, *words], env=env, cwd=self._directory)
         if ended.code:
-            raise BenchmarkError(f"pyinfra: exit {ended.code}\n{ended.text[-3000:]}")
+            raise BenchmarkError(f"{program}: exit {ended.code}\n{ended.text[-3000:]}")
         return ended
 
     def check(self, ended: Ran, *, changed: bool) -> None:

@@ -25,7 +25,7 @@ OURS, ROLES = "shardwright", "shardwright's roles"
 APT = "apt alone, by pyinfra"
 PLAIN, TUNED = "Ansible, its defaults", "Ansible, pipelining and a fork a host"
 FIRST, SECOND, KEPT = "first run", "second run", "second run, connections kept"
-NO_OP = "no-op"
+NO_OP, FLOOR = "no-op", "pyinfra exec -- true"
 PACKAGES, BUNDLED, SIDE_BY_SIDE = "packages", "the bundled engine", "no-op, two clusters"
 HOSTS = 6
 
@@ -160,7 +160,7 @@ def _growing(lab: Lab, directory: Path, size: int, repeats: int) -> Iterator[Row
     tool.check(tool.deploy(), changed=True)
     for _ in range(repeats):
         yield _deployed(OURS, NO_OP, tool)
-        yield _measured("pyinfra exec -- true", NO_OP, hosts, tool.floor)[1]
+        yield _measured(FLOOR, NO_OP, hosts, tool.floor)[1]
 
 
 def _fresh(lab: Lab, count: int) -> list[LabHost]:
@@ -256,7 +256,14 @@ def _growing_text(rows: Sequence[Row]) -> str:
             sessions, most = (_of(rows, field, tool=tool, hosts=size) for field in ("sessions", "most"))
             lines.append([tool, str(size), wall.text(2), cpu.text(2), f"{sessions.median:.0f}", f"{most.most:.0f}"])
     text = table(["nothing to change", "hosts", "wall, s", "CPU here, s", "sessions", "most on a host"], lines)
+    text += "\n\n" + " ".join(_floor_text(rows, size) for size in sizes)
     return f"{text}\n\n{_price(rows, sizes)}" if len(sizes) > 1 else text
+
+
+def _floor_text(rows: Sequence[Row], size: int) -> str:
+    ours, floor = ([r.wall for r in rows if (r.tool, r.hosts) == (tool, size)] for tool in (OURS, FLOOR))
+    ratios = Spread.of(a / b for a, b in zip(ours, floor, strict=True))
+    return f"On {size} hosts, it takes {ratios.text(2)} times as long as `{FLOOR}`."
 
 
 def _price(rows: Sequence[Row], sizes: Sequence[int]) -> str:

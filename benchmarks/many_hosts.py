@@ -1,0 +1,133 @@
+"""Measures what deploys to many hosts cost the control machine: CPU time and peak memory, with the bundled engine.
+
+    python -m benchmarks.many_hosts --peer ../release      # as root, in the repository, with its virtual environment
+
+It uses a test lab named ``bench``, with one server on each host. Each checkout gets hosts as if newly installed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import compileall
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from benchmarks.common import BenchmarkError, Ran, Spread, load, save, table, write_section
+from benchmarks.deployers import Bundled, run_or_raise
+from tests.kit.lab import Lab
+
+OURS, FLOOR = "this checkout", "pyinfra exec -- true"
+FIRST, NO_OP = "first run", "nothing to change"
+
+
+@dataclass(frozen=True)
+class Row:
+    """One measured run, with times in seconds and memory in MB."""
+
+    case: str
+    tool: str
+    wall: float
+    cpu: float
+    memory: float
+    load: float
+
+
+def main() -> int:
+    """Measure, print the results, and save them if asked."""
+    options = _options()
+    if reason := Lab.available():
+        print(reason, file=sys.stderr)
+        return 1
+    lab = Lab("bench")
+    rows: list[Row] = []
+    with tempfile.TemporaryDirectory(prefix="bench-") as name:
+        try:
+            peer = _prepared(options.peer) if options.peer else None
+            ours = Bundled(Path(name) / "ours", lab.fresh(options.hosts))
+            rows += _deploys(OURS, ours, options.repeats)
+            rows += [_row(NO_OP, FLOOR, ours.floor()) for _ in range(options.repeats)]
+            lines = _printed_lines(ours)
+            if peer:
+                theirs = Bundled(Path(name) / "peer", lab.fresh(options.hosts), options.peer)
+                rows += _deploys(peer, theirs, options.repeats)
+        except BenchmarkError as error:
+            print(f"ERROR {error}", file=sys.stderr)
+            return 1
+        finally:
+            lab.down()
+    text = report(rows, options.hosts, lines)
+    print(text)
+    if options.keep:
+        save("many_hosts", {"hosts": options.hosts, "lines": lines, "runs": [vars(row) for row in rows]})
+        write_section("many_hosts", text)
+    return 0
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
+    parser.add_argument("--hosts", type=int, default=60, help="an even number, at least 6 (default 60)")
+    parser.add_argument("--repeats", type=int, default=3, help="runs that change nothing (default 3)")
+    parser.add_argument("--peer", type=lambda text: Path(text).resolve(), help="another checkout, with its .venv")
+    parser.add_argument("--keep", action="store_true", help="write benchmarks/results and benchmarks/README.md")
+    options = parser.parse_args()
+    if options.hosts < 6 or options.hosts % 2 or options.repeats < 1:
+        parser.error("--hosts must be even and at least 6, and --repeats at least 1")
+    if options.peer and not (options.peer / ".venv" / "bin" / "pyinfra").exists():
+        parser.error(f"{options.peer} has no .venv/bin/pyinfra; run scripts/test --quick there")
+    return options
+
+
+def _prepared(checkout: Path) -> str:
+    """Compile the checkout, as `common` compiles this one. Returns its name for the table."""
+    compileall.compile_dir(checkout / "src", quiet=2)
+    commit = run_or_raise("git", "-C", checkout, "rev-parse", "--short", "HEAD").text.strip()
+    return f"commit {commit}"
+
+
+def _deploys(name: str, tool: Bundled, repeats: int) -> Iterator[Row]:
+    for case in (FIRST, *[NO_OP] * repeats):
+        ended = tool.deploy()
+        tool.check(ended, changed=case == FIRST)
+        yield _row(case, name, ended)
+
+
+def _printed_lines(tool: Bundled) -> int:
+    """How many lines ``shardwright deploy`` prints if nothing changes."""
+    ended = tool.own_command()
+    tool.check(ended, changed=False)
+    print(ended.text, file=sys.stderr, flush=True)
+    return len(ended.text.splitlines())
+
+
+def _row(case: str, tool: str, ended: Ran) -> Row:
+    row = Row(case, tool, round(ended.wall, 3), round(ended.cpu, 3), round(ended.memory, 1), load())
+    print(row, file=sys.stderr, flush=True)
+    return row
+
+
+def report(rows: Sequence[Row], hosts: int, printed_lines: int) -> str:
+    """The results as Markdown."""
+
+    def spread(field: str, case: str, tool: str) -> Spread:
+        return Spread.of(getattr(row, field) for row in rows if (row.case, row.tool) == (case, tool))
+
+    lines = []
+    for case in (FIRST, NO_OP):
+        for tool in dict.fromkeys(row.tool for row in rows if row.case == case):
+            wall, cpu, memory = (spread(field, case, tool) for field in ("wall", "cpu", "memory"))
+            ratios = [spread(field, case, OURS).median / spread(field, case, tool).median for field in ("cpu", "wall")]
+            compared = ["" if tool == OURS else f"{ratio:.2f}" for ratio in ratios]
+            lines.append([case, tool, wall.text(), cpu.text(), f"{memory.most:.0f}", *compared])
+    heads = ["run", "tool", "wall, s", "CPU here, s", "peak memory, MB", "our CPU / this", "our wall / this"]
+    loads = Spread.of(row.load for row in rows)
+    return (
+        f"{hosts} hosts. Load average (one minute) at the end of the runs: {loads.text()}.\n\n{table(heads, lines)}\n\n"
+        f"With nothing to change, `shardwright deploy` prints {printed_lines} lines."
+    )
+
+
+if __name__ == "__main__":
+    sys.exit(main())
