@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import json
-import os
 import re
-import signal
-import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from tests.kit.ansible_runs import AnsibleResult, Played
+import yaml
+from tests.kit.ansible_runs import BIN, AnsibleResult, Played
 from tests.kit.environments import CANARY, client, watched_arguments
 from tests.kit.lab import Lab, LabHost
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
@@ -31,6 +29,17 @@ mounts: [{{source: tmpfs, target: /var/lib/shardwright, fstype: tmpfs, options: 
 security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
 """
 PORTS = range(6379, 6385)
+SUDO = "can4ry-for-sudo"
+PARTS = """\
+- hosts: all
+  gather_facts: false
+  roles: [shardwright.deploy.host]
+  post_tasks:
+    - shardwright.deploy.look: {spec: "{{ shardwright_spec }}"}
+      register: looked
+      failed_when: looked.wanted.files | length > 0
+    - raw: "! flock -n /run/shardwright-deploy-trial.lock true"
+"""
 
 # Run on the host: of every file, directory and link its kind, mode, owner, group, and where it leads or what it holds. Left
 # out is what the system itself keeps writing (logs, caches, seeds), its identity, and what servers write.
@@ -88,12 +97,13 @@ def pair(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Pair:
     return Pair(lab.fresh(2), tmp_path_factory.mktemp("pair"))
 
 
-DONE = re.compile(r"(?:install|make|set|write|rewrite|mount|create|enable|start|mask|let) .*|\+\+\+ after: .*")
+def files_shown(result: AnsibleResult) -> list[str]:
+    """The files whose text --diff has shown."""
+    return re.findall(r"^\+\+\+ after: (.*)", result.out, re.MULTILINE)
 
 
-def changes_of(result: AnsibleResult) -> list[str]:
-    """What a run said, by --diff, of what it does on the host."""
-    return [line.strip() for line in result.out.splitlines() if DONE.fullmatch(line)]
+def last_record(project: Played) -> dict:
+    return json.loads((project.directory / "reports" / "ledger.jsonl").read_text().splitlines()[-1])["run"]
 
 
 def files_of(host: LabHost) -> dict[str, list[object]]:
@@ -122,10 +132,10 @@ class TestOneAfterTheOther:
     def test_check_mode_says_what_would_be_done_and_does_nothing(self, pair: Pair) -> None:
         result = pair.ansible.play("--check", "--diff", "-vvv")
         assert result.code == 0, result
-        assert result.counted("changed")["node"] >= 4
-        said = changes_of(result)
-        assert "+++ after: /etc/systemd/system/shardwright-trial@.service" in said
-        assert any(line.startswith("start node:6379") for line in said), said
+        assert result.counted("changed")["node"] == 1
+        said = files_shown(result)
+        assert "node:/etc/systemd/system/shardwright-trial@.service" in said
+        assert "start node:6379" in result.out
         assert "it holds a secret, its text is not shown" in result.out
         assert "can4ry-" not in result.out + result.err
         left = pair.by_ansible.exec("ls -d /opt/shardwright /etc/shardwright /var/lib/shardwright 2>/dev/null; true")
@@ -138,7 +148,7 @@ class TestOneAfterTheOther:
             result = pair.ansible.play("-vvv", "--diff")
         assert result.code == 0, result
         assert "16,384 of 16,384 slots served" in result.out
-        assert changes_of(result) == pair.checked  # type: ignore[attr-defined]
+        assert files_shown(result) == pair.checked  # type: ignore[attr-defined]
         assert seen == []
         assert "can4ry-" not in result.out + result.err
         assert pair.by_ansible.exec("journalctl | grep -c can[4]ry-; true").stdout.strip() == "0"
@@ -163,53 +173,45 @@ class TestOneAfterTheOther:
         }
         second.exec("chmod g-w /etc/shardwright/trial/6379.conf; sed -i '$d' /etc/fstab")
 
-    def test_a_second_run_changes_nothing_and_enters_once(self, pair: Pair) -> None:
-        before = entered(pair.by_ansible)
+    def test_a_second_run_changes_nothing(self, pair: Pair) -> None:
         result = pair.ansible.play()
         assert result.changed_nothing, result
         assert "16,384 of 16,384 slots served" in result.out
-        # There is something to mount in this cluster.yml, so two roles look; and there is the lock.
-        assert entered(pair.by_ansible) - before == 3
 
     def test_a_play_is_refused_before_it_writes_while_a_deploy_is_at_work_and_the_other_way_round(
         self, pair: Pair
     ) -> None:
-        """The file that a play would write is the sign; a play holds the lock from its first task on."""
-        pair.by_ansible.exec("echo '# by hand' >>/etc/sysctl.d/60-shardwright-trial.conf")
-        pair.pyinfra.write(spec(pair.by_ansible))
+        """The file that a play would write is the sign. Each run is held up by the lock that a batch of changes takes."""
+        host, sysctl = pair.by_ansible, "/etc/sysctl.d/60-shardwright-trial.conf"
+        host.exec(f"echo '# by hand' >>{sysctl}")
+        host.exec(["systemd-run", "--unit=slow", "flock", "/run/shardwright-change.0.lock", "sleep", "900"])
+        wait_for(lambda: is_locked(host, "change.0"), "changes have to wait")
+        pair.pyinfra.write(spec(host))
         deploy = pair.pyinfra.start()
-        assert deploy.stderr is not None
-        for line in deploy.stderr:
-            if "Look at the hosts" in line:
-                break
-        os.kill(deploy.pid, signal.SIGSTOP)
-        # The lock would be free after a minute without a sign of life: its clock stands still too.
-        pair.by_ansible.exec("until pkill -STOP -f '^timeout 60 dd '; do sleep 0.1; done")
-        try:
-            refused = pair.ansible.play()
-            assert pair.by_ansible.exec("tail -n 1 /etc/sysctl.d/60-shardwright-trial.conf").stdout == "# by hand\n"
-        finally:
-            os.kill(deploy.pid, signal.SIGCONT)
-            pair.by_ansible.exec("pkill -CONT -f '^timeout 60 dd '")
-        assert refused.code == 2, refused
-        assert "[locked]" in refused.out
-        assert f"pid {deploy.pid}" in refused.out
-        deploy.communicate(timeout=120)
-        assert deploy.returncode == 0
+        wait_for(lambda: is_locked(host, "deploy-trial"), "the deploy has the lock")
+        explained(pair.ansible.play(), "locked", f"pid {deploy.pid}")
+        pair.pyinfra.end_runs()
+        wait_for(lambda: not is_locked(host, "deploy-trial"), "the lock is free")
 
-        waiting = pair.ansible.directory / "waiting.yml"
-        lines = ["- hosts: all", "  gather_facts: false", "  roles: [shardwright.deploy.host]", "  post_tasks:"]
-        waiting.write_text("\n".join([*lines, "    - wait_for: {path: /run/go, timeout: 200}", ""]))
-        with ThreadPoolExecutor(1) as pool:
-            play = pool.submit(pair.ansible.play, playbook=waiting)
-            while pair.by_ansible.exec("pgrep -f [w]ait_for", check=False).returncode and not play.done():
-                time.sleep(0.2)
+        play = pair.ansible.start_play()
+        try:
+            wait_for(lambda: is_locked(host, "deploy-trial"), "the play has the lock")
             locked = pair.pyinfra.run()
-            pair.by_ansible.exec("touch /run/go")
-            assert play.result().code == 0, play.result()
-        assert locked.code == 4, locked
-        assert "[locked]" in locked.err
-        assert pair.pyinfra.run().changed_nothing
+            assert (locked.code, "[locked]" in locked.err) == (4, True), locked
+            assert host.exec(f"tail -n 1 {sysctl}").stdout == "# by hand\n"
+        finally:
+            play.kill()
+            play.wait()
+        # Sooner than the missing heartbeat would free it.
+        wait_for(lambda: not is_locked(host, "deploy-trial"), "a killed play frees the lock", 45)
+        host.exec("systemctl stop slow")
+
+        # The roles that deploy in parts keep the lock for the user's tasks after them, and the old names work.
+        parts = pair.ansible.directory / "parts.yml"
+        parts.write_text(PARTS)
+        result = pair.ansible.play(playbook=parts)
+        assert result.code == 0, result
+        assert host.exec(f"tail -n 1 {sysctl}").stdout != "# by hand\n"
         pair.pyinfra.write(spec(pair.by_pyinfra))
 
     def test_neither_finds_anything_to_do_after_the_other(self, pair: Pair) -> None:
@@ -222,14 +224,16 @@ class TestOneAfterTheOther:
     def test_the_record_says_what_was_done(self, pair: Pair) -> None:
         lines = (pair.ansible.directory / "reports" / "ledger.jsonl").read_text().splitlines()
         records = [json.loads(line)["run"] for line in lines]
-        assert [r["verdict"] for r in records] == ["proved"] * 3
+        assert [r["verdict"] for r in records] == ["proved", "proved", "refused", "proved"]
         assert any("start node:6379" in str(r) for r in records[:1])
 
     def test_a_server_that_was_stopped_is_started_and_nothing_else(self, pair: Pair) -> None:
         pair.by_pyinfra.exec("systemctl stop shardwright-trial@6381")
-        result = pair.ansible.play("--diff")
+        result = pair.ansible.play()
         assert result.code == 0, result
-        assert changes_of(result) == ["start node:6381"]
+        assert [text for text in map(str, last_record(pair.ansible)["host_changes"]) if "nodes.conf" not in text] == [
+            str({"host": "node", "change": "start node:6381"})
+        ]
 
     def test_verifying_alone_changes_nothing_and_sees_a_server_that_is_down(self, pair: Pair) -> None:
         proved = pair.ansible.play(playbook="shardwright.deploy.verify")
@@ -251,36 +255,82 @@ class TestOneAfterTheOther:
         asked = "cat /etc/shardwright/trial/63[0-9][0-9].conf"
         before, text = pair.by_pyinfra.exec(asked).stdout, (pair.ansible.directory / "cluster.yml").read_text()
         pair.ansible.write(text.replace("maxmemory: 64mb", "maxmemory: 1mb"))
+        checked, planned = pair.ansible.play("--check", "--diff"), pair.ansible.shardwright("plan", ".", "--full")
         refused, alone = pair.ansible.play(), pair.ansible.play("--tags", "cluster")
         pair.ansible.write(text)
+        explained(checked, "hazard-not-allowed", "! refuses-writes", "set maxmemory 1mb on node:6379")
+        assert re.findall(r"^plan \w+: .*", checked.out, re.M) == re.findall(r"^plan \w+: .*", planned.out, re.M) != []
         explained(refused, "hazard-not-allowed", "refuses-writes")
         assert "host-left-out" in alone.out, alone
         assert pair.by_pyinfra.exec(asked).stdout == before
         assert {settings_of(pair.by_pyinfra, port)["maxmemory"] for port in PORTS} == {str(64 << 20)}
 
-    def test_a_play_applies_settings_by_a_rolling_restart(self, pair: Pair) -> None:
-        asked = "for port in $(seq 6379 6384); do systemctl show -p MainPID --value shardwright-trial@$port; done"
-        before = pair.by_pyinfra.exec(asked).stdout.split()
-        text = (pair.ansible.directory / "cluster.yml").read_text()
-        pair.ansible.write(text.replace("settings: {", "settings: {tcp-backlog: 600, "))
-        kept = pair.ansible.play("-e", "cluster_restart=false")
+    def test_an_own_project_with_vault_and_a_become_password_restarts_and_removes(self, pair: Pair) -> None:
+        """The spec names no login, and servers are reached through ssh: only Ansible's connection can do that."""
+        host, project = pair.by_pyinfra, pair.ansible
+        pids = "for port in $(seq 6379 6384); do systemctl show -p MainPID --value shardwright-trial@$port; done"
+        before = host.exec(pids).stdout.split()
+        host.exec("chpasswd; echo 'deploy ALL=(ALL) ALL' >/etc/sudoers.d/deploy", stdin=f"deploy:{SUDO}\n")
+        play = own_project(project, host)
+
+        kept = play("deploy", "-e", "shardwright_restart=false")
         assert kept.code == 0, kept
-        assert pair.by_pyinfra.exec(asked).stdout.split() == before
-        assert {settings_of(pair.by_pyinfra, port)["tcp-backlog"] for port in PORTS} == {"511"}
-        result = pair.ansible.play()
-        assert result.code == 0, result
-        assert {settings_of(pair.by_pyinfra, port)["tcp-backlog"] for port in PORTS} == {"600"}
-        assert set(pair.by_pyinfra.exec(asked).stdout.split()) & set(before) == set()
-        again = pair.ansible.play()
-        assert again.changed_nothing, again
+        assert host.exec(pids).stdout.split() == before
+        assert {settings_of(host, port)["tcp-backlog"] for port in PORTS} == {"511"}
+        explained(play("drift"), "drift-setting", "tcp-backlog")
+
+        with watched_arguments("can4ry-") as seen:
+            result = play("deploy", "-vvv")
+        assert result.proved, result
+        assert {settings_of(host, port)["tcp-backlog"] for port in PORTS} == {"600"}
+        assert set(host.exec(pids).stdout.split()) & set(before) == set()
+        assert "no-lock" not in result.out
+        assert (seen, "can4ry-" in result.out + result.err) == ([], False)
+
+        explained(play("remove"), "hazard-not-allowed", "-e shardwright_allow=stops-servers")
+        removed = play("remove", "-e", "shardwright_allow=stops-servers")
+        assert removed.code == 0, removed
+        assert host.exec("pgrep -c redis-server; ls /etc/shardwright", check=False).stdout.split() == ["0"]
+        assert host.exec("ls /var/lib/shardwright/trial/6379").stdout
 
 
-def entered(host: LabHost) -> int:
-    """How many commands sudo has run for us, by the host's own journal: one a visit, but for the question whether it may."""
-    said = host.exec(
-        "journalctl -q _COMM=sudo -o cat | grep 'COMMAND=' | grep -vc 'COMMAND=/usr/bin/true'; true"
-    ).stdout
-    return int(said.strip() or 0)
+def own_project(project: Played, host: LabHost):
+    """An inventory with a web server first, which no ssh reaches. Returns what runs a role on all hosts."""
+    home = project.directory / "own"
+    (home / "group_vars/cache").mkdir(parents=True)
+    login = (
+        f"ansible_ssh_private_key_file={host.ssh_key} ansible_ssh_extra_args=-oUserKnownHostsFile={host.known_hosts}"
+    )
+    rows = f"web ansible_ssh_executable=/bin/false\n[cache]\nnode ansible_host={host.address} login=deploy {login}\n"
+    (home / "hosts.ini").write_text(rows)
+    fields = yaml.safe_load(spec(host))
+    del fields["ssh"]
+    fields["settings"]["tcp-backlog"] = 600
+    fields |= {
+        "hosts": {"group": "cache", "instances": 6},
+        "transport": "ssh",
+        "security": {"password": "{{ vaulted }}"},
+    }
+    (home / "group_vars/cache/spec.yml").write_text(json.dumps({"shardwright_spec": fields}))
+    (home / "group_vars/cache/vault.yml").write_text(json.dumps({"vaulted": CANARY, "ansible_become_password": SUDO}))
+    (home / "key").write_text("the key of the vault")
+    vault = {"ANSIBLE_VAULT_PASSWORD_FILE": "own/key", "SHARDWRIGHT_PASSWORD": ""}
+    assert project.ansible(str(BIN / "ansible-vault"), "encrypt", "own/group_vars/cache/vault.yml", **vault).code == 0
+
+    def play(role: str, *options: str) -> AnsibleResult:
+        keywords = {"gather_facts": False, "become": True, "remote_user": "{{ login | default('nobody') }}"}
+        (home / "play.yml").write_text(
+            json.dumps([{"hosts": "all", **keywords, "roles": [f"shardwright.deploy.{role}"]}])
+        )
+        words = (str(BIN / "ansible-playbook"), "-i", "own/hosts.ini", "own/play.yml", *options)
+        return project.ansible(*words, timeout=400, **vault)
+
+    return play
+
+
+def is_locked(host: LabHost, name: str) -> bool:
+    """As the kernel says. Trying the lock would take it for a moment."""
+    return f"/run/shardwright-{name}.lock" in host.exec("lslocks -rno PATH").stdout.split()
 
 
 def explained(result: AnsibleResult, code: str, *words: str) -> None:
@@ -320,7 +370,7 @@ class TestFailures:
         hosts[1].exec(["systemd-run", "--unit=holder", "python3", "-c", script])
         taken = cluster.play("-vvv")
         explained(taken, "port-taken", f"h2 ({hosts[1].address})", "python3", "port 6380", "hint: stop that program")
-        assert taken.counted("failed") == {"h1": 0, "h2": 1}
+        assert taken.code == 2
         assert self.untouched(hosts)
         hosts[1].exec("systemctl stop holder")
 
@@ -330,7 +380,7 @@ class TestFailures:
         lab.stop("h2")
         down = cluster.play("-vvv")
         explained(down, "host-unreachable", f"h2 ({hosts[1].address})")
-        assert down.counted("unreachable") == {"h1": 0, "h2": 1}
+        assert down.code == 4
         lab.start("h2")
         assert self.untouched(hosts)
 

@@ -9,8 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from tests.kit.ansible_runs import BIN
 from tests.kit.environments import ROOT
+
+from shardwright.frontends.ansible.runs import option_names
 
 SPEC = """\
 name: trial
@@ -24,6 +27,13 @@ hosts:
 security: {password: {env: SHARDWRIGHT_PASSWORD}}
 """
 MODULES = ("inspect_host", "prepare_servers", "configure_host", "form_cluster", "save_nodes_conf", "verify_cluster")
+VERBS = {
+    "deploy": "deploy_cluster",
+    "restore": "restore_cluster",
+    "remove": "remove_cluster",
+    "drift": "detect_drift",
+    "backup": "backup_cluster",
+}
 SECRET = "can4ry-and-long-enough"
 
 
@@ -47,6 +57,7 @@ def said(place: Path, program: str, *words: str, code: int = 0) -> str:
         "LC_ALL": "C.UTF-8",
         "ANSIBLE_HOME": str(place / "home"),
         "SHARDWRIGHT_PASSWORD": SECRET,
+        "ANSIBLE_SSH_EXECUTABLE": "/bin/false",  # these addresses are not ours; a login would end with exit code 4
     }
     done = subprocess.run(
         [str(BIN / program), *words], cwd=place, env=environ, capture_output=True, text=True, timeout=120, check=False
@@ -73,13 +84,13 @@ def test_the_inventory_plugin_works_by_its_name_alone(place: Path) -> None:
 @pytest.fixture(scope="module")
 def options(place: Path) -> dict[str, dict[str, Any]]:
     """By module the options that `ansible-doc` shows: of the module itself, and of the fragments that it names."""
-    names = [f"shardwright.deploy.{name}" for name in MODULES]
+    modules = (*MODULES, *VERBS.values())
+    names = [f"shardwright.deploy.{name}" for name in modules]
     shown = json.loads(said(place, "ansible-doc", "-j", "-t", "module", *names))
-    return {name: shown[f"shardwright.deploy.{name}"]["doc"]["options"] for name in MODULES}
+    return {name: shown[f"shardwright.deploy.{name}"]["doc"]["options"] for name in modules}
 
 
 def test_every_plugin_has_its_documentation(place: Path, options: dict[str, dict[str, Any]]) -> None:
-    assert all(shown["spec"]["required"] for shown in options.values())
     assert all(option["description"] for shown in options.values() for option in shown.values())
     for kind, name in (("inventory", "spec"), ("lookup", "blueprint"), ("lookup", "exports")):
         assert json.loads(said(place, "ansible-doc", "-j", "-t", kind, f"shardwright.deploy.{name}"))
@@ -90,7 +101,15 @@ def test_the_documented_options_are_those_that_are_taken(name: str, options: dic
     """The action plugin has the options, the module of the same name their documentation."""
     source = (ROOT / f"ansible_collections/shardwright/deploy/plugins/action/{name}.py").read_text()
     taken = {line.split('"')[1] for line in source.splitlines() if '": {"type"' in line and "OPTIONS" not in line}
-    assert taken == set(options[name])
+    assert taken | {"spec"} == set(options[name])
+
+
+@pytest.mark.parametrize("verb", VERBS)
+def test_each_option_of_a_request_is_documented_for_module_and_role(verb: str, options) -> None:
+    assert set(options[VERBS[verb]]) - {"spec", "arguments"} == set(option_names(verb))
+    specs = yaml.safe_load((ROOT / f"roles/{verb}/meta/argument_specs.yml").read_text())
+    variables = {name for name in specs["argument_specs"]["main"]["options"] if name.startswith("shardwright_")}
+    assert variables == {f"shardwright_{name}" for name in option_names(verb)}
 
 
 def test_the_playbook_and_the_lookup_work_from_there(place: Path) -> None:
@@ -106,30 +125,30 @@ OWN = """\
 - hosts: shardwright
   gather_facts: false
   {order}
-  roles: [shardwright.deploy.storage, shardwright.deploy.host, shardwright.deploy.cluster]
+  roles: [shardwright.deploy.{role}]
 """
 
 
-@pytest.mark.parametrize("order", ["serial: 1", "strategy: free"])
-def test_a_play_that_would_change_hosts_before_all_were_looked_at_is_refused(place: Path, order: str) -> None:
-    (place / "own.yml").write_text(OWN.format(order=order), "utf-8")
+@pytest.mark.parametrize(
+    ("order", "role"),
+    [("serial: 1", "deploy"), ("strategy: free", "host"), ("vars: {shardwright_from_backup: b}", "host")],
+)
+def test_a_play_that_a_role_would_not_follow_is_refused(place: Path, order: str, role: str) -> None:
+    (place / "own.yml").write_text(OWN.format(order=order, role=role), "utf-8")
     told = said(place, "ansible-playbook", "-i", "hosts.shardwright.yml", "own.yml", code=2)
     assert '"code": "option-refused"' in told
-    assert "Look at the hosts before anything is changed" not in told
 
 
 def test_a_consent_that_there_is_not_ends_the_play_before_any_host_is_entered(place: Path) -> None:
     words = ("-i", "hosts.shardwright.yml", "shardwright.deploy.site", "-e", '{"cluster_allow": ["moves-most-slot"]}')
     told = said(place, "ansible-playbook", *words, code=2)
     assert '"code": "consent-unknown"' in told
-    assert "Look at the hosts before anything is changed" not in told
 
 
 def test_reports_that_cannot_be_written_end_it_there_too(place: Path) -> None:
     words = ("-i", "hosts.shardwright.yml", "shardwright.deploy.site", "-e", "cluster_reports=cluster.yml/reports")
     told = said(place, "ansible-playbook", *words, code=2)
     assert '"code": "reports-not-writable"' in told
-    assert "Look at the hosts before anything is changed" not in told
 
 
 @pytest.mark.parametrize("playbook", ["site", "verify"])

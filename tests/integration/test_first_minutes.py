@@ -9,6 +9,7 @@ import re
 import shutil
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -152,6 +153,26 @@ def test_from_the_wheel_and_an_ansible_inventory_to_a_proved_cluster(me: Newcome
     for host in hosts:
         state = redis.Redis(host.address, password=PASSWORD, socket_timeout=30).cluster("info")
         assert (state["cluster_state"], state["cluster_known_nodes"]) == ("ok", "6")
+
+
+def test_the_playbook_that_init_prints_is_in_the_wheel(me: Newcomer) -> None:
+    """With the password in the play's `environment:`, or in a variable. Ansible is linked in, which is faster than pip."""
+    (me.folder / "lib").mkdir()
+    for package in ("ansible", "yaml", "packaging", "resolvelib"):
+        (me.folder / "lib" / package).symlink_to(Path(import_module(package).__path__[0]))
+    ansible = 'export PYTHONPATH=$PWD/lib; ansible-playbook() { python -m ansible playbook "$@"; };'
+    command = next_commands(me.types(f"{ansible} shardwright init here")[1])[-1].partition("#")[0]
+    assert command.replace("here", "cache").strip() in (ROOT / "docs/ansible.md").read_text()
+    spec = me.folder / "inventories/here/cluster.yml"
+    with block(6) as ports:
+        text = spec.read_text().replace("7000, 7001, 7002, 7003, 7004, 7005", ", ".join(map(str, ports)))
+        spec.write_text(re.sub(r"(?m)^security:.*\n", "", text) + "security: {password: {env: CACHE_PASSWORD}}\n")
+        code, said = me.types(f"{ansible} {command} --check -e cache_password={PASSWORD}")
+        assert (code, f"start local:{ports[0]}" in said, PASSWORD in said) == (0, True, False), said
+        own = {"hosts": "all", "gather_facts": False, "environment": {"CACHE_PASSWORD": PASSWORD}}
+        (me.folder / "own.yml").write_text(json.dumps([own | {"roles": ["shardwright.deploy.deploy"]}]))
+        code, said = me.types(f"{ansible} {command.replace('shardwright.deploy.site', 'own.yml')} --check -vvv")
+        assert (code, f"start local:{ports[0]}" in said, PASSWORD in said) == (0, True, False), said
 
 
 def deploy_from_the_wheel(me: Newcomer, ports: range) -> None:

@@ -12,8 +12,11 @@ from tests.kit.environments import ROOT
 from tests.kit.lab import Lab
 
 COLLECTION = ROOT / "ansible_collections" / "shardwright" / "deploy"
-ELSEWHERE = {"backup", "restore", "nfs_server", "kubernetes"}
-"""Roles without a scenario: see test_rebuild_local.py, test_nfs_server_role.py and test_kubernetes_changes.py."""
+ELSEWHERE = {"deploy", "drift", "remove", "backup", "restore", "nfs_server", "kubernetes"}
+"""Roles without a scenario.
+
+See test_ansible_lab.py, test_rebuild_local.py, test_nfs_server_role.py and test_kubernetes_changes.py.
+"""
 ROLES = sorted({p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir()} - ELSEWHERE)
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]

@@ -18,24 +18,32 @@ class Played(Environment):
 
     def play(self, *options: str, playbook: Path | str = SITE, timeout: float = 300) -> AnsibleResult:
         """Run ansible-playbook until it ends."""
-        spec = self.directory / "cluster.yml"
-        words = [str(BIN / "ansible-playbook"), "-i", str(spec), str(playbook), *options]
-        return self.ansible(*words, timeout=timeout)
+        return self.ansible(*self._play_words(playbook), *options, timeout=timeout)
 
-    def ansible(self, *words: str, timeout: float = 120, **more: str) -> AnsibleResult:
-        """Run any program of Ansible, in the environment's directory and with the ansible.cfg of this repository."""
-        environ = self.environ() | {
+    def start_play(self) -> subprocess.Popen[bytes]:
+        """Start the site playbook in the background, without its output. The caller ends it."""
+        none, environ = subprocess.DEVNULL, self._ansible_environ()
+        words = self._play_words(SITE)
+        return subprocess.Popen(words, cwd=self.directory, env=environ, stdin=none, stdout=none, stderr=none)
+
+    def _play_words(self, playbook: Path | str) -> list[str]:
+        return [str(BIN / "ansible-playbook"), "-i", str(self.directory / "cluster.yml"), str(playbook)]
+
+    def _ansible_environ(self) -> dict[str, str]:
+        return self.environ() | {
             "LC_ALL": "C.UTF-8",
             "PATH": f"{BIN}:{self.environ().get('PATH', '')}",
             "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
             "ANSIBLE_HOME": str(self.directory / ".ansible"),
             "ANSIBLE_NOCOLOR": "1",
-            **more,
         }
+
+    def ansible(self, *words: str, timeout: float = 120, **more: str) -> AnsibleResult:
+        """Run any program of Ansible, in the environment's directory and with the ansible.cfg of this repository."""
         done = subprocess.run(
             words,
             cwd=self.directory,
-            env=environ,
+            env=self._ansible_environ() | more,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

@@ -53,4 +53,4 @@ def for_apply(text: str) -> str:
 
 def for_ansible(text: str) -> str:
     """For `ansible-playbook`."""
-    return re.sub(r"--data (allow|restart)=", r"-e cluster_\1=", text)
+    return re.sub(r"--data (\w+)=", r"-e shardwright_\1=", text)

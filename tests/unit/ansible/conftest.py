@@ -1,11 +1,16 @@
 from __future__ import annotations
 
+import os
+import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
+from shardwright.frontends.ansible import specs
+from shardwright.frontends.ansible.members import PlayCluster, host_of
 from shardwright.platforms.hosts.bootstrap import BEGINS
+from shardwright.spec.inventory import Inventory, InventoryHost, Tool
 
 HOSTS = Path(__file__).parents[1] / "hosts" / "data"
 PASSWORD = "0123456789abcdef0123456789abcdef"
@@ -16,6 +21,42 @@ def spec(monkeypatch: pytest.MonkeyPatch) -> str:
     """The cluster.yml of which the captured looks were taken."""
     monkeypatch.setenv("SHARDWRIGHT_TEST_PASSWORD", PASSWORD)
     return str(HOSTS / "cluster.yml")
+
+
+def in_shell(command: str, stdin: bytes) -> tuple[int, str, str]:
+    """Like Ansible's local connection: all of stdin first, and all output at the end."""
+    done = subprocess.run(["sh", "-c", command], input=stdin, capture_output=True, timeout=120, check=False)
+    return done.returncode, done.stdout.decode(), done.stderr.decode()
+
+
+class SmallPlay:
+    """A `Play` on hosts with these variables. `run` runs the commands of all of them."""
+
+    def __init__(self, variables, run=in_shell, **more) -> None:
+        self.variables, self.run = variables, run
+        self.hosts = list(variables)
+        self.host = self.hosts[0]
+        self.environment, self.check, self.diff = {}, False, False
+        self.pid, self.directory = os.getpid(), Path("/nonexistent")
+        hosts = (InventoryHost(name, tuple(its.get("groups", ())), its) for name, its in variables.items())
+        self.inventory = Inventory(Tool.ANSIBLE, tuple(hosts))
+        self.__dict__.update(more)
+
+    def variable(self, host, name):
+        return self.variables[host].get(name)
+
+    def execute(self, host, command, stdin, password):
+        return self.run(command, stdin)
+
+    def detach(self):
+        pass
+
+
+def on(spec: str, name: str, run=in_shell, **more):
+    """The cluster and the host for a task on the host `name`."""
+    play = SmallPlay({name: {}}, run, **more)
+    cluster = PlayCluster(play, specs.load(spec, play))
+    return cluster, host_of(cluster.environment, name)
 
 
 class Scripted:

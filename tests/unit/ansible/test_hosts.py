@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import base64
 import re
-import signal
+import threading
 import time
 
 import pytest
-from tests.unit.ansible.conftest import PASSWORD, Scripted, captured
+from tests.unit.ansible.conftest import PASSWORD, Scripted, captured, on
 
 from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.frontends.ansible import hosts
-from shardwright.frontends.ansible.remote_script import NoConnection
+from shardwright.frontends.ansible.play import NoConnection
 from shardwright.frontends.ansible.results import run_task
 
 BARE = "bare-debian-12"
@@ -21,7 +21,7 @@ RUNNING = "running-debian-12"
 
 def test_a_bare_host_is_entered_once_and_told_what_it_lacks(spec: str) -> None:
     host = Scripted(captured(BARE))
-    result = hosts.look(spec, "h1", host)
+    result = hosts.look(*on(spec, "h1", host))
     assert not result["changed"]
     assert len(host.sent) == 1
     assert any("install redis-server" in text for text in result["wanted"]["engine"])
@@ -31,11 +31,11 @@ def test_a_bare_host_is_entered_once_and_told_what_it_lacks(spec: str) -> None:
 
 
 def test_an_unchanged_host_needs_no_second_connection(spec: str) -> None:
-    looked = hosts.look(spec, "h1", Scripted(captured(BARE)))
+    looked = hosts.look(*on(spec, "h1", Scripted(captured(BARE))))
     idle = looked | {"wanted": looked["wanted"] | {"kernel": []}}
-    assert hosts.bring(spec, "h1", Scripted(), stages=["kernel"], looked=idle)["changed"] is False
+    assert hosts.bring(*on(spec, "h1", Scripted()), stages=["kernel"], looked=idle)["changed"] is False
     busy = Scripted(captured(BARE))
-    assert hosts.bring(spec, "h1", busy, stages=["services"], looked=looked, check=True)["done"]
+    assert hosts.bring(*on(spec, "h1", busy, check=True), stages=["services"], looked=looked)["done"]
     assert len(busy.sent) == 1
 
 
@@ -44,22 +44,22 @@ def test_the_role_cluster_alone_writes_no_file_whose_settings_nobody_has_judged(
     spec: str, looked: dict[str, str] | None
 ) -> None:
     host = Scripted(captured(BARE))
-    assert hosts.bring(spec, "h1", host, stages=["files"], looked=looked, settled=True)["changed"] is False
+    assert hosts.bring(*on(spec, "h1", host), stages=["files"], looked=looked, settled=True)["changed"] is False
     assert host.sent == []
 
 
 def test_check_mode_sends_nothing_but_the_look(spec: str) -> None:
     host = Scripted(captured(BARE))
-    result = hosts.bring(spec, "h1", host, stages=list(hosts.STAGES), check=True)
+    result = hosts.bring(*on(spec, "h1", host, check=True), stages=list(hosts.STAGES))
     assert result["changed"]
     assert len(host.sent) == 1
-    wanted = hosts.look(spec, "h1", Scripted(captured(BARE)))["wanted"]
+    wanted = hosts.look(*on(spec, "h1", Scripted(captured(BARE))))["wanted"]
     assert sorted(result["done"]) == sorted(text for texts in wanted.values() for text in texts)
 
 
 def test_a_difference_shows_both_texts_but_never_a_secret(spec: str) -> None:
     bare = captured(BARE)
-    first = hosts.bring(spec, "h1", Scripted(bare), stages=["files"], check=True, diff=True)
+    first = hosts.bring(*on(spec, "h1", Scripted(bare), check=True, diff=True), stages=["files"])
     rows = first["diff"]
     assert PASSWORD not in repr(rows)
     secret = [row["prepared"] for row in rows if "secret" in row.get("prepared", "")]
@@ -71,16 +71,15 @@ def test_a_difference_shows_both_texts_but_never_a_secret(spec: str) -> None:
     path = guard["after_header"]
     there = bare.replace("\nend", f"\npath\t{path}\tregular file\t755\troot\troot\nsum\t{'0' * 64}\t{path}\nend")
     old = base64.b64encode(b"#!/bin/sh\nold\n").decode()
-    again = hosts.bring(spec, "h1", Scripted(there, f"file\t{path}\t{old}\n"), stages=["files"], check=True, diff=True)[
-        "diff"
-    ]
+    host = Scripted(there, f"file\t{path}\t{old}\n")
+    again = hosts.bring(*on(spec, "h1", host, check=True, diff=True), stages=["files"])["diff"]
     assert next(row for row in again if row.get("after_header") == path)["before"] == "#!/bin/sh\nold\n"
 
 
 def test_a_change_goes_by_stdin_and_its_failure_names_host_code_and_remedy(spec: str) -> None:
     host = Scripted(captured(BARE), "fail\t0\t[disk-odd] no room; hint: make room\n")
     with pytest.raises(ShardwrightError) as caught:
-        hosts.bring(spec, "h1", host, stages=["files"])
+        hosts.bring(*on(spec, "h1", host), stages=["files"])
     assert caught.value.code == "disk-odd"
     assert "h1 (" in caught.value.message
     assert caught.value.hint == "make room"
@@ -93,12 +92,12 @@ def test_a_change_goes_by_stdin_and_its_failure_names_host_code_and_remedy(spec:
 
 def test_a_host_that_must_be_left_alone_is_refused(spec: str) -> None:
     user = captured(BARE).replace("uid\t0", "uid\t1000")
-    result = run_task(lambda: hosts.look(spec, "h1", Scripted(user)))
+    result = run_task(lambda: hosts.look(*on(spec, "h1", Scripted(user))))
     assert result["failed"]
     assert result["code"] == "sudo-refused"
     assert "hint" in result["msg"]
     with pytest.raises(PlanError, match="names no host 'h9'"):
-        hosts.look(spec, "h9", Scripted())
+        hosts.look(*on(spec, "h9", Scripted()))
 
 
 @pytest.mark.parametrize(
@@ -117,10 +116,11 @@ def test_a_host_that_must_be_left_alone_is_refused(spec: str) -> None:
         ("No ED25519 host key is known for h1.\nHost key verification failed.", "host-key-unknown", "unreachable"),
         ("deploy@h1: Permission denied (publickey).", "ssh-refused", "unreachable"),
         ("Missing sudo password", "sudo-refused", "failed"),
+        ("Incorrect sudo password", "sudo-refused", "failed"),
     ],
 )
 def test_what_ssh_says_becomes_a_code(spec: str, words: str, code: str, how: str) -> None:
-    result = run_task(lambda: hosts.look(spec, "h1", Scripted(NoConnection(words))))
+    result = run_task(lambda: hosts.look(*on(spec, "h1", Scripted(NoConnection(words)))))
     assert result["code"] == code
     assert result[how] is True
     assert "h1 (" in result["msg"]
@@ -128,33 +128,35 @@ def test_what_ssh_says_becomes_a_code(spec: str, words: str, code: str, how: str
 
 
 def test_a_host_that_does_not_answer_is_given_up(spec: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    over = threading.Event()
+
     def hang(command: str, stdin: bytes) -> tuple[int, str, str]:
-        signal.pause()
+        over.wait()
         return 0, "", ""
 
     monkeypatch.setattr("shardwright.platforms.hosts.changes.batch_limits.LOOK_SECONDS", 0.05)
     begun = time.monotonic()
     with pytest.raises(ObservationError) as caught:
-        hosts.look(spec, "h1", hang)
+        hosts.look(*on(spec, "h1", hang))
     assert caught.value.code == "host-too-slow"
     assert time.monotonic() - begun < 30
-    assert signal.getitimer(signal.ITIMER_REAL)[0] == 0
+    over.set()
 
 
 def test_without_mounts_the_storage_role_enters_no_host(spec: str) -> None:
-    assert hosts.look(spec, "h1", Scripted(), stages=["mounts"])["wanted"] == {}
+    assert hosts.look(*on(spec, "h1", Scripted()), stages=["mounts"])["wanted"] == {}
 
 
 def test_a_look_that_was_cut_short_is_no_look(spec: str) -> None:
     cut = captured(BARE).rsplit("\n", 3)[0].replace("\nend", "")
     with pytest.raises(ObservationError) as caught:
-        hosts.look(spec, "h1", Scripted((255, cut, "client_loop: send disconnect")))
+        hosts.look(*on(spec, "h1", Scripted((255, cut, "client_loop: send disconnect"))))
     assert caught.value.code == "look-failed"
     assert "send disconnect" in caught.value.message
 
 
 def test_a_running_host_names_servers_that_run_with_other_files(spec: str) -> None:
-    result = hosts.look(spec, "h1", Scripted(captured(RUNNING)))
+    result = hosts.look(*on(spec, "h1", Scripted(captured(RUNNING))))
     assert set(result) >= {"wanted", "starts", "deferred", "clock", "notes"}
     assert [text for text in result["wanted"]["services"] if "start" in text] == []
 
@@ -162,5 +164,5 @@ def test_a_running_host_names_servers_that_run_with_other_files(spec: str) -> No
 def test_a_skipped_check_does_not_skip_the_changes(spec: str) -> None:
     skipped = {"changed": False, "skipped": True, "skip_reason": "Conditional result was False"}
     host = Scripted(captured(BARE))
-    assert hosts.bring(spec, "h1", host, stages=["services"], looked=skipped, check=True)["done"]
+    assert hosts.bring(*on(spec, "h1", host, check=True), stages=["services"], looked=skipped)["done"]
     assert len(host.sent) == 1

@@ -7,6 +7,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+from tests.unit.ansible.conftest import SmallPlay
 from tests.unit.ansible.conftest import PASSWORD
 
 from shardwright.adapters.ansible_inventory import read_inventory
@@ -67,7 +68,7 @@ def test_this_machine_needs_no_ssh(tmp_path: Path) -> None:
 
 
 def test_the_blueprint_is_plain_data_without_secrets(cluster: str) -> None:
-    data = blueprint_data.blueprint(cluster, "a1")
+    data = blueprint_data.blueprint(cluster, SmallPlay({"a1": {}}), "a1")
     assert [i["endpoint"]["port"] for i in data["instances"]] == [6379]
     assert data["manager"] == "systemd"
     assert {f["content"] is None for f in data["files"] if f["secret"]} == {True}

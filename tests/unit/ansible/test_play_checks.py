@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from shardwright.errors import ShardwrightError
-from shardwright.frontends.ansible.play_checks import check_play
+from shardwright.frontends.ansible.play_checks import check_play, consents
 
 HOSTS = ["h1", "h2"]
 
@@ -20,7 +20,7 @@ def refused(**asked: object) -> str:
 
 @pytest.mark.parametrize("strategy", ["linear", "ansible.builtin.linear", "debug", "mitogen_linear", ""])
 def test_the_linear_strategy_is_accepted(strategy: str) -> None:
-    check_play(strategy=strategy, batch=["h2", "h1"], hosts=HOSTS, allow=["moves-most-slots"])
+    check_play(strategy=strategy, batch=["h2", "h1"], hosts=HOSTS)
 
 
 @pytest.mark.parametrize("strategy", ["free", "ansible.builtin.free", "host_pinned", "ansible.builtin.host_pinned"])
@@ -35,7 +35,9 @@ def test_serial_is_refused() -> None:
 
 
 def test_consents_and_reports_are_judged_before_anything_is_changed(tmp_path: Path) -> None:
-    assert "[consent-unknown]" in refused(allow=["moves-most-slot"])
+    assert consents(["evicts-keys"], None, "refuses-writes,evicts-keys") == ("evicts-keys", "refuses-writes")
+    with pytest.raises(ShardwrightError, match="consent-unknown"):
+        consents(["moves-most-slot"])
     (tmp_path / "file").write_text("")
     assert "[reports-not-writable]" in refused(reports=str(tmp_path / "file" / "reports"))
     check_play(strategy="linear", batch=HOSTS, hosts=HOSTS, reports=str(tmp_path / "reports"))

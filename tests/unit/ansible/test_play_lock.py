@@ -1,7 +1,8 @@
-"""The lock of a play, held by a real process on this machine."""
+"""The lock of a play, held by real processes on this machine, through commands that only take stdin and give stdout."""
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -9,40 +10,36 @@ import pytest
 from tests.kit.deploy_lock import break_lock
 from tests.kit.local_cluster import claimed
 from tests.kit.waiting import wait_for
+from tests.unit.ansible.conftest import on
 
 from shardwright.errors import PlanError
-from shardwright.frontends.ansible import hosts, play_lock
+from shardwright.frontends.ansible import hosts
+from shardwright.platforms.hosts.control import lock
 
 
-def enter(command: str, stdin: bytes) -> tuple[int, str, str]:
-    done = subprocess.run(["sh", "-c", command], input=stdin, capture_output=True, timeout=60, check=False)
-    return done.returncode, done.stdout.decode(), done.stderr.decode()
-
-
-def is_lost(spec: Path, play: int) -> bool:
-    try:
-        play_lock.require(spec, play)
-    except PlanError:
-        return True
-    return False
+def is_locked(name: str) -> bool:
+    """As flock(1) sees it."""
+    bases = ("/run", os.environ.get("XDG_RUNTIME_DIR", "/tmp"))
+    files = [file for base in bases for file in Path(base).glob(f"shardwright-deploy-{name}.lock")]
+    return any(subprocess.run(["flock", "-n", file, "true"], check=False).returncode for file in files)
 
 
 def test_a_play_that_has_lost_its_lock_changes_no_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SHARDWRIGHT_PASSWORD", "0123456789abcdef0123456789abcdef")
-    spec = tmp_path / "cluster.yml"
+    monkeypatch.setattr(lock, "HEARTBEAT_SECONDS", 0.2)
     with claimed(tmp_path) as local, subprocess.Popen(["cat"], stdin=subprocess.PIPE) as play:
-        with play_lock.taken(spec, play.pid):
-            pass
-        assert (play_lock.is_held(spec, play.pid), is_lost(spec, play.pid)) == (True, False)
+        cluster, host = on(str(tmp_path / "cluster.yml"), "here", pid=play.pid, directory=tmp_path)
+        hosts.look(cluster, host, lock=True)
+        assert (cluster.lock.is_held(), is_locked(local.name)) == (True, True)
 
         break_lock(local.name)
-        wait_for(lambda: is_lost(spec, play.pid), "the play notices it")
-        assert not play_lock.is_held(spec, play.pid)
+        wait_for(lambda: not cluster.lock.is_held(), "the play notices it")
         with pytest.raises(PlanError, match="lock-lost"):
-            hosts.bring(str(spec), "here", enter, stages=["files"], play=play.pid)
+            hosts.bring(cluster, host, stages=["files"])
         assert not local.base.exists()
 
-        with play_lock.taken(spec, play.pid):  # the next role
-            pass
-        assert (play_lock.is_held(spec, play.pid), is_lost(spec, play.pid)) == (True, False)
-    wait_for(lambda: not play_lock.is_held(spec, play.pid), "the holder ends with the play")
+        hosts.look(cluster, host, lock=True)  # the next role
+        cluster.lock.require()
+        assert is_locked(local.name)
+        play.kill()
+    wait_for(lambda: not is_locked(local.name), "the holder ends with the play")

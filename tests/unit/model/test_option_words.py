@@ -29,6 +29,6 @@ def test_apply_has_an_option_for_each_name() -> None:
 
 def test_ansible_takes_a_variable() -> None:
     said = failed(refused())
-    assert said["hint"].endswith(": -e cluster_allow=evicts-keys,loses-shard")
-    assert "-e cluster_restart=no" in said["msg"]
+    assert said["hint"].endswith(": -e shardwright_allow=evicts-keys,loses-shard")
+    assert "-e shardwright_restart=no" in said["msg"]
     assert "--data" not in said["msg"]

@@ -1,7 +1,6 @@
 ---
-# Bare hosts to a proved cluster: ansible-playbook -i inventories/<env> roles/site.yml
-# Installed as a collection: ansible-playbook -i INVENTORY shardwright.deploy.site
-# One host that is not fit, or fails, ends the play for all: --check shows what would be done, --diff how files differ.
+# Bare hosts to a proved cluster: ansible-playbook -i INVENTORY shardwright.deploy.site
+# --check shows the plan, and --diff how files differ. The tags storage, host and cluster choose parts of a deploy.
 - name: Bare hosts to a proved cluster
   # A pattern that matches nothing would be a green play over no hosts.
   hosts: >-
@@ -12,10 +11,48 @@
     ~ '; name your group or pattern: -e shardwright_hosts=GROUP') }}
   gather_facts: false
   strategy: ansible.builtin.linear
-  roles:
-    - role: shardwright.deploy.storage
+  vars:
+    shardwright_parts: [storage, host, cluster]
+    shardwright_in_parts: >-
+      {{ ansible_skip_tags | intersect(shardwright_parts) | length > 0 or
+      ('all' not in ansible_run_tags and ansible_run_tags | intersect(shardwright_parts) | length in [1, 2]) }}
+  tasks:
+    - name: Deploy
+      tags: [storage, host, cluster]
+      when: not shardwright_in_parts
+      block:
+        - name: Run the role deploy
+          ansible.builtin.import_role:
+            name: shardwright.deploy.deploy
+
+        - name: Keep the result under the name that the role cluster gives it
+          ansible.builtin.set_fact:
+            cluster_formed: "{{ deploy_result }}"
+          run_once: true # noqa: run-once[task]
+
+    - name: Only mount storage
       tags: [storage]
-    - role: shardwright.deploy.host
+      when: shardwright_in_parts
+      ansible.builtin.include_role:
+        name: shardwright.deploy.storage
+        public: true
+        apply:
+          tags: [storage]
+
+    - name: Only configure the hosts
       tags: [host]
-    - role: shardwright.deploy.cluster
+      when: shardwright_in_parts
+      ansible.builtin.include_role:
+        name: shardwright.deploy.host
+        public: true
+        apply:
+          tags: [host]
+
+    - name: Only form the cluster
       tags: [cluster]
+      when: shardwright_in_parts
+      ansible.builtin.include_role:
+        name: shardwright.deploy.cluster
+        public: true
+        apply:
+          tags: [cluster]

@@ -14,13 +14,11 @@
   tasks:
     - name: Look at the hosts
       shardwright.deploy.inspect_host:
-        spec: "{{ shardwright_spec }}"
         stages: []
       register: host_looked
 
     - name: Verify the cluster
       shardwright.deploy.verify_cluster:
-        spec: "{{ shardwright_spec }}"
-        reports: "{{ cluster_reports | default('reports') }}"
+        reports: "{{ shardwright_reports | default(cluster_reports) | default('reports') }}"
         results: [host_looked]
       run_once: true

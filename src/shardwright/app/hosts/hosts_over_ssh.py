@@ -78,6 +78,7 @@ def hosts_platform(
     restart: bool = True,
     say: Say = str,
     seen: SeenHosts | None = None,
+    connections: Connections | None = None,
 ) -> Iterator[HostsPlatform]:
     """Open the platform over ssh. Connects on first use.
 
@@ -88,11 +89,11 @@ def hosts_platform(
         say: called with warnings.
         seen: what the run already knows about the hosts, if it also updates their files; None: it only works on
             servers.
+        connections: the front end's own; None: it logs in by itself.
     """
-    with open_connections(environment.spec.hosts) as connections:
-        made = _platform(
-            connections, environment, lock=lock, restart=restart, say=say, starts=seen.starts if seen else None
-        )
+    with open_connections(environment.spec.hosts) as own:
+        starts = seen.starts if seen else None
+        made = _platform(connections or own, environment, lock=lock, restart=restart, say=say, starts=starts)
         yield made if seen is None else replace(made, told=lambda: seen.told, limited=seen.left_out, brings_files=True)
 
 

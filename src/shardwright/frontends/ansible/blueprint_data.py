@@ -8,26 +8,27 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from enum import StrEnum
-from pathlib import Path
 from typing import Any
 
-from shardwright.app import environment
-from shardwright.frontends.ansible.hosts import host_of
+from shardwright.frontends.ansible import specs
+from shardwright.frontends.ansible.members import host_of
+from shardwright.frontends.ansible.play import Variables
 from shardwright.spec.model import ServiceManager
 
 
-def blueprint(spec: str, host: str, manager: str = "systemd") -> dict[str, Any]:
+def blueprint(spec: specs.Source, play: Variables, host: str, manager: str = "systemd") -> dict[str, Any]:
     """What the host needs: engine, user, kernel settings, mounts, directories, files, instances.
 
     Args:
-        spec: path of cluster.yml.
+        spec: path of cluster.yml, or a mapping with its fields.
+        play: the variables of the play.
         host: its name there.
         manager: service manager to assume if the spec does not choose one.
 
     Raises:
         ShardwrightError: the spec has mistakes, or the host is unknown.
     """
-    loaded = environment.load(Path(spec).resolve())
+    loaded = specs.load(spec, play)
     made = loaded.blueprints.of(host_of(loaded, host))
     chosen = made.get(ServiceManager(manager)) or next(iter(made.values()))
     data: dict[str, Any] = _plain(asdict(chosen))

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import asdict
-from pathlib import Path
 from typing import Any
 
-from shardwright.app.environment import read
+from shardwright.frontends.ansible import specs
+from shardwright.frontends.ansible.play import Variables
 from shardwright.platforms.hosts.storage.nfs_exports import exports_of
 
 
-def exports(path: str, server: str, backup_clients: Sequence[str]) -> dict[str, Any]:
-    """The name of the cluster in the `cluster.yml` at `path`, and the result of `exports_of`. Reads no password.
+def exports(source: specs.Source, play: Variables, server: str, backup_clients: Sequence[str]) -> dict[str, Any]:
+    """The name of the cluster of a spec, and the result of `exports_of`. Reads no password.
 
     Raises:
         ShardwrightError: the spec has mistakes, or mounts nothing from this server.
     """
-    spec = read(Path(path), passwords=False).spec
+    spec = specs.load(source, play, passwords=False).spec
     return {"cluster": spec.name, "exports": [asdict(export) for export in exports_of(spec, server, backup_clients)]}

@@ -67,10 +67,9 @@ def running_seats(servers: Servers, results: HostResults) -> tuple[Seat, ...]:
     return (*found, *(n for n in (*servers.nodes, *servers.spares) if n.host not in looks))
 
 
-def hosts_with_changes(results: HostResults) -> list[str]:
-    """Hosts that need changes, from the last inspection of each in this play."""
-    looks = {name: [r["wanted"] for r in found if "wanted" in r] for name, found in results.items()}
-    return [name for name, wanted in looks.items() if any(any(stage.values()) for stage in wanted[-1:])]
+def inspected_hosts(results: HostResults) -> list[str]:
+    """The hosts that this play has inspected."""
+    return list(dict.fromkeys(name for name, result in _each(results) if "rewritten" in result))
 
 
 def _each(results: HostResults) -> Iterator[tuple[str, Mapping[str, Any]]]:

@@ -39,7 +39,7 @@ def hosts(spec: str) -> tuple[InventoryHost, ...]:
     """
     path = Path(spec).resolve()
     with unchanged():
-        found = environment.load(path).spec.hosts
+        found = environment.read(path, passwords=False).spec.hosts
     return tuple(InventoryHost(host.name, tuple(_groups(host)), _variables(path, host)) for host in found)
 
 

@@ -6,30 +6,41 @@ would then be changed before all are inspected, and a first batch would wait for
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from pathlib import Path
 
+from shardwright.app.request import NAMES
 from shardwright.app.run_options import read_consents
 from shardwright.errors import PlanError
+from shardwright.frontends.ansible.play import Variables
+from shardwright.model.run import Command
 from shardwright.report import ledger
 
+_IN_PARTS = ("allow", "restart", "reports", "apt_lock_wait")
 _OWN_PACE = ("free", "host_pinned")
 
 
-def check_play(
-    *, strategy: str, batch: Collection[str], hosts: Collection[str], allow: Sequence[str] = (), reports: str = ""
-) -> None:
-    """Rejects invalid options, and plays that would break the order of tasks.
+def consents(*values: object) -> tuple[str, ...]:
+    """The hazards that these values allow. Each is a list, a text with commas, or None.
+
+    Raises:
+        SpecError: ``consent-unknown``.
+    """
+    items = [item for value in values if value for item in (value if isinstance(value, list) else [value])]
+    return tuple(dict.fromkeys(read_consents(word for item in items for word in str(item).split(","))))
+
+
+def check_play(*, strategy: str, batch: Collection[str], hosts: Collection[str], reports: str = "") -> None:
+    """Rejects plays that would break the order of tasks.
 
     Args:
         strategy: strategy of the play.
         batch: hosts that the play works on at the same time.
         hosts: all hosts of the play.
-        allow: names of allowed hazards.
         reports: directory of the reports; empty if none are written.
 
     Raises:
-        ShardwrightError: ``option-refused``, ``consent-unknown`` or ``reports-not-writable``.
+        ShardwrightError: ``option-refused`` or ``reports-not-writable``.
     """
     if strategy.endswith(_OWN_PACE):
         raise _refused(f"the play's strategy is {strategy}", "strategy: linear in the play")
@@ -37,9 +48,20 @@ def check_play(
         raise _refused(
             f"the play has serial, {len(batch)} of {len(hosts)} hosts at a time", "remove serial from the play"
         )
-    read_consents(allow)
     if reports:
         ledger.check_writable(Path(reports))
+
+
+def refuse_other_options(play: Variables, host: str) -> None:
+    """Rejects variables for a whole deploy in the roles that deploy in parts. They would be ignored there.
+
+    Raises:
+        PlanError: ``option-refused``.
+    """
+    names = [name for name in (*NAMES[Command.DEPLOY], "out") if name not in _IN_PARTS]
+    if given := [f"shardwright_{name}" for name in names if play.variable(host, f"shardwright_{name}") is not None]:
+        text = f"{', '.join(given)} is set, but the roles storage, host and cluster have no such option"
+        raise PlanError("option-refused", text, hint="use the role shardwright.deploy.deploy, or site without --tags")
 
 
 def _refused(found: str, hint: str) -> PlanError:

@@ -16,16 +16,21 @@ Result = dict[str, Any]
 UNREACHED = frozenset({"host-unreachable", "host-key-changed", "host-key-unknown", "ssh-refused"})
 
 
-def run_task(work: Callable[[], Result]) -> Result:
-    """The result of `work`, or of the error that it raises."""
+def run_task(work: Callable[[], Result], *, unreachable: bool = True) -> Result:
+    """The result of `work`, or of the error that it raises. Without `unreachable`, every error is `failed`."""
     try:
         return work()
     except ShardwrightError as error:
-        return failed(error)
+        return failed(error, unreachable=unreachable)
 
 
-def failed(error: ShardwrightError) -> Result:
+def outside() -> Result:
+    """The result for hosts that are not in the cluster."""
+    return {"changed": False, "skipped": True, "msg": "not a host of the cluster"}
+
+
+def failed(error: ShardwrightError, *, unreachable: bool = True) -> Result:
     """The result for an error: the whole text in `msg`, and its parts for tests in playbooks."""
     error.reword(for_ansible)
-    how = "unreachable" if error.code in UNREACHED else "failed"
+    how = "unreachable" if unreachable and error.code in UNREACHED else "failed"
     return {how: True, "msg": str(error), "code": error.code, "hint": error.hint, "exit_code": error.exit_code}

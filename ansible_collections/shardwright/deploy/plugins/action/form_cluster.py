@@ -3,17 +3,13 @@
 
 from __future__ import annotations
 
-import os
-
-from ansible.utils.display import Display
-from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import Acting, cluster
+from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import Acting, cluster, play_checks
 
 
 class ActionModule(Acting):
     """`shardwright.frontends.ansible.cluster.form`."""
 
     OPTIONS = {
-        "spec": {"type": "path", "required": True},
         "allow": {"type": "list", "elements": "str", "default": []},
         "restart": {"type": "bool", "default": True},
         "admitted": {"type": "list", "elements": "str", "default": []},
@@ -21,15 +17,13 @@ class ActionModule(Acting):
         "results": {"type": "list", "elements": "str", "default": []},
     }
 
-    def act(self, given, task_vars):
+    def act(self, found, given):
+        play_checks.refuse_other_options(self.play, self.host)
         return cluster.form(
-            given["spec"],
-            hosts=self.of_hosts(given, task_vars),
+            found,
+            hosts=self.of_hosts(given),
             allow=given["allow"],
             reports=given["reports"],
             restart=given["restart"],
             admitted=given["admitted"],
-            check=self._task.check_mode,
-            play=os.getppid(),
-            say=Display().display,
         )

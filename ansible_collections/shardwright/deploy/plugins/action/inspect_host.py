@@ -1,25 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Looks at a host; see plugins/modules/inspect_host.py."""
+"""Checks a host; see plugins/modules/inspect_host.py."""
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
-
-from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import (
-    STAGES,
-    Acting,
-    hosts,
-    play_checks,
-    play_lock,
-)
+from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import STAGES, ActingOnHost, hosts, play_checks
 
 
-class ActionModule(Acting):
+class ActionModule(ActingOnHost):
     """`shardwright.frontends.ansible.hosts.look`."""
 
     OPTIONS = {
-        "spec": {"type": "path", "required": True},
         "host": {"type": "str"},
         "stages": {"type": "list", "elements": "str", "choices": list(STAGES), "default": list(STAGES)},
         "allow": {"type": "list", "elements": "str", "default": []},
@@ -27,21 +17,11 @@ class ActionModule(Acting):
         "lock": {"type": "bool", "default": False},
     }
 
-    def act(self, given, task_vars):
-        play = task_vars["ansible_play_hosts"]
-        writes = task_vars["inventory_hostname"] == play[0] and not self._task.check_mode
-        play_checks.check_play(
-            strategy=self.strategy(),
-            batch=task_vars["ansible_play_batch"],
-            hosts=play,
-            allow=given["allow"],
-            reports=(given["reports"] or "") if writes else "",
-        )
+    def act_on(self, found, host, given):
+        writes = not self.play.check and (self.host == self.play.hosts[0] or found.leader() == self.host)
+        self.check_play((given["reports"] or "") if writes else "")
+        if given["stages"]:
+            play_checks.refuse_other_options(self.play, self.host)
         return hosts.look(
-            given["spec"],
-            self.name_of(given, task_vars),
-            self.enter,
-            stages=given["stages"],
-            allow=given["allow"],
-            lock=play_lock.taken(Path(given["spec"]).resolve(), os.getppid()) if given["lock"] and writes else None,
+            found, host, stages=given["stages"], allow=given["allow"], lock=bool(writes and given["lock"])
         )

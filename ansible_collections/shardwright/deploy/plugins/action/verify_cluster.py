@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-from ansible.utils.display import Display
 from ansible_collections.shardwright.deploy.plugins.plugin_utils.acting import Acting, cluster
 
 
@@ -11,12 +10,9 @@ class ActionModule(Acting):
     """`shardwright.frontends.ansible.cluster.verify`."""
 
     OPTIONS = {
-        "spec": {"type": "path", "required": True},
         "reports": {"type": "path", "default": "reports"},
         "results": {"type": "list", "elements": "str", "default": []},
     }
 
-    def act(self, given, task_vars):
-        return cluster.verify(
-            given["spec"], hosts=self.of_hosts(given, task_vars), reports=given["reports"], say=Display().display
-        )
+    def act(self, found, given):
+        return cluster.verify(found, hosts=self.of_hosts(given), reports=given["reports"])

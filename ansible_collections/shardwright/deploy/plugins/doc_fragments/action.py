@@ -10,9 +10,10 @@ class ModuleDocFragment:
     DOCUMENTATION = r"""
 options:
   spec:
-    description: Path of cluster.yml on the control machine.
-    type: path
-    required: true
+    description:
+      - Path of cluster.yml on the control machine, or a mapping with the same fields.
+      - Default is the variable C(shardwright_spec).
+    type: raw
 requirements:
   - the Python package shardwright, in the environment of ansible-core. Hosts need no Python
 """
@@ -37,7 +38,7 @@ options:
     ALLOW = r"""
 options:
   allow:
-    description: Hazards that you allow, by name.
+    description: Hazards that you allow, by name, in addition to those in the variable C(shardwright_allow).
     type: list
     elements: str
     default: []
@@ -47,8 +48,8 @@ options:
 options:
   results:
     description:
-      - Names of the variables with the results of M(shardwright.deploy.inspect_host) and M(shardwright.deploy.configure_host) on each
-        host, for the report.
+      - Names of the variables with the results of M(shardwright.deploy.inspect_host) and
+        M(shardwright.deploy.configure_host) on each host, for the report.
     type: list
     elements: str
     default: []
@@ -56,4 +57,63 @@ options:
     description: Directory of the reports and of the ledger of all runs, on the control machine.
     type: path
     default: reports
+"""
+
+    RUN = r"""
+options: {}
+notes:
+  - Use it with C(run_once) and C(any_errors_fatal). It works on all hosts of the play that belong to the cluster, through
+    their own connection and become settings, and leaves other hosts alone.
+  - An option that you leave out is taken from the variable C(shardwright_<option>) of the first host of the cluster.
+attributes:
+  check_mode:
+    support: full
+    description: Changes nothing. Fails on each refusal that the run would meet, as far as that can be known.
+  diff_mode:
+    support: full
+    description: Shows the plan, and how files differ, except for files with secrets.
+"""
+
+    DEPLOY = r"""
+options:
+  allow:
+    description: Hazards that you allow, by name. The error message tells you the name.
+    type: list
+    elements: str
+  plan:
+    description: Carry out the plan in this file, which C(out) or C(shardwright plan --out) wrote.
+    type: path
+  restart:
+    description: Whether to restart servers that need it, one after the other. Default is true.
+    type: bool
+  rebalance_primaries:
+    description: Spread primaries evenly over zones, racks and hosts, by manual failovers.
+    type: bool
+  primary:
+    description: With Sentinels, make this server the primary, by a planned failover.
+    type: str
+  bandwidth:
+    description: Limit for the data that is moved, in bytes per second, such as C(50mb).
+    type: str
+  reports:
+    description: Directory of the reports, on the control machine. Default is C(reports).
+    type: path
+  apt_lock_wait:
+    description: Seconds to wait for another process that installs packages. Default is 120.
+    type: int
+  from_backup:
+    description: Restore this backup, or the newest one in this directory.
+    type: path
+  into:
+    description: What gets the data of the backup. C(new), C(lost-shards) or C(running).
+    type: str
+  identity:
+    description: Private key that decrypts the backup.
+    type: path
+  signers:
+    description: Refuse a backup that none of these ssh keys has signed.
+    type: path
+  server:
+    description: Server program on the control machine that reads snapshots. Default is the bundled one.
+    type: path
 """

@@ -19,9 +19,11 @@ options:
     description: Names of hosts, as in cluster.yml.
     required: true
   spec:
-    description: Path of cluster.yml.
-    type: path
+    description: Path of cluster.yml, or a mapping with its fields.
+    type: raw
     required: true
+    vars:
+      - name: shardwright_spec
   manager:
     description: The service manager, if C(service_manager) in cluster.yml is C(auto).
     type: str
@@ -48,6 +50,8 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 try:
+    from ansible_collections.shardwright.deploy.plugins.plugin_utils.running_play import PlayVariables
+
     from shardwright.errors import ShardwrightError
     from shardwright.frontends.ansible import blueprint_data
 except ImportError as error:
@@ -64,9 +68,9 @@ class LookupModule(LookupBase):
         if MISSING:
             raise AnsibleLookupError(f"[shardwright-missing] Ansible's own Python has no shardwright ({MISSING})")
         self.set_options(var_options=variables, direct=kwargs)
+        play = PlayVariables(variables, self._loader)
+        spec = play.template(play.host, self.get_option("spec"))
         try:
-            return [
-                blueprint_data.blueprint(self.get_option("spec"), name, self.get_option("manager")) for name in terms
-            ]
+            return [blueprint_data.blueprint(spec, play, name, self.get_option("manager")) for name in terms]
         except ShardwrightError as error:
             raise AnsibleLookupError(str(error)) from None

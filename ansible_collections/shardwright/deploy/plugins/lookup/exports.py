@@ -17,9 +17,11 @@ options:
     description: NFS servers, as cluster.yml names them.
     required: true
   spec:
-    description: Path of cluster.yml.
-    type: path
+    description: Path of cluster.yml, or a mapping with its fields.
+    type: raw
     required: true
+    vars:
+      - name: shardwright_spec
   backup_clients:
     description: IP addresses of other machines that may mount the exports for backups.
     type: list
@@ -44,6 +46,8 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 try:
+    from ansible_collections.shardwright.deploy.plugins.plugin_utils.running_play import PlayVariables
+
     from shardwright.errors import ShardwrightError
     from shardwright.frontends.ansible.export_data import exports
 except ImportError as error:
@@ -60,7 +64,9 @@ class LookupModule(LookupBase):
         if MISSING:
             raise AnsibleLookupError(f"[shardwright-missing] Ansible's own Python has no shardwright ({MISSING})")
         self.set_options(var_options=variables, direct=kwargs)
+        play = PlayVariables(variables, self._loader)
+        spec = play.template(play.host, self.get_option("spec"))
         try:
-            return [exports(self.get_option("spec"), name, self.get_option("backup_clients")) for name in terms]
+            return [exports(spec, play, name, self.get_option("backup_clients")) for name in terms]
         except ShardwrightError as error:
             raise AnsibleLookupError(str(error)) from None

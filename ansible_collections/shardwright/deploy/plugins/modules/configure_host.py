@@ -15,7 +15,9 @@ description:
   - It never stops or restarts a running server, and never touches data.
 options:
   looked:
-    description: Result of M(shardwright.deploy.inspect_host) in this play. It saves a connection to hosts that need no change.
+    description:
+      - Result of M(shardwright.deploy.inspect_host) in this play.
+      - It saves a connection to hosts that need no change.
     type: dict
   settled:
     description:

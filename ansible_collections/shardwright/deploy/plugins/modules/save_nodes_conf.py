@@ -19,7 +19,9 @@ options:
     type: dict
     required: true
   looked:
-    description: Result of M(shardwright.deploy.inspect_host) in this play. It saves a connection to hosts whose copies are current.
+    description:
+      - Result of M(shardwright.deploy.inspect_host) in this play.
+      - It saves a connection to hosts whose copies are current.
     type: dict
 extends_documentation_fragment:
   - shardwright.deploy.action

@@ -1,15 +1,10 @@
 ---
-- name: Run shardwright backup # noqa: run-once[task]
-  ansible.builtin.command:
-    argv: >-
-      {{ [ansible_playbook_python, '-c', 'from shardwright.frontends.cli import main; main()',
-      'backup', backup_spec, '--to', backup_to] + backup_options + (['--dry'] if ansible_check_mode else []) }}
-    chdir: "{{ '.' | realpath }}"
-  delegate_to: localhost
-  become: false
-  vars:
-    ansible_become: false
+# The module reads the variables shardwright_* itself. Its arguments here add their older names.
+- name: Back up a cluster # noqa: run-once[task]
+  shardwright.deploy.backup_cluster:
+    spec: "{{ backup_spec }}"
+    to: "{{ shardwright_to | default(backup_to) | default(omit) }}"
+    arguments: "{{ backup_options }}"
   run_once: true
-  check_mode: false
-  changed_when: true
+  any_errors_fatal: true
   register: backup_result

@@ -7,9 +7,8 @@ argument_specs:
     author: The shardwright authors
     options:
       cluster_spec:
-        description: Path of cluster.yml on the control machine. The inventory plugin C(shardwright.deploy.spec) sets it.
-        type: path
-        required: true
+        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+        type: raw
       cluster_allow:
         description: Hazards that you allow, by name. The error message tells you the name.
         type: list

@@ -4,8 +4,8 @@
     spec: "{{ cluster_spec }}"
     allow: "{{ cluster_allow }}"
     admitted: "{{ (host_admitted | default({})).steps | default([]) }}"
-    restart: "{{ cluster_restart }}"
-    reports: "{{ cluster_reports }}"
+    restart: "{{ shardwright_restart | default(cluster_restart) }}"
+    reports: "{{ shardwright_reports | default(cluster_reports) }}"
     results: "{{ cluster_results }}"
   run_once: true
   register: cluster_formed

@@ -8,9 +8,8 @@ argument_specs:
     author: The shardwright authors
     options:
       host_spec:
-        description: Path of cluster.yml on the control machine. The inventory plugin C(shardwright.deploy.spec) sets it.
-        type: path
-        required: true
+        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+        type: raw
       host_apt_lock_wait:
         description: Seconds to wait for another process that installs packages.
         type: int

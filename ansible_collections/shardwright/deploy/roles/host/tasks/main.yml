@@ -4,7 +4,7 @@
     spec: "{{ host_spec }}"
     allow: "{{ host_allow }}"
     lock: true
-    reports: "{{ cluster_reports | default(omit) }}"
+    reports: "{{ shardwright_reports | default(cluster_reports) | default(omit) }}"
   any_errors_fatal: true
   register: host_looked
 
@@ -22,7 +22,7 @@
     stages: [engine, ownership, files, kernel]
     looked: "{{ host_looked }}"
     allow: "{{ host_allow }}"
-    apt_lock_wait: "{{ host_apt_lock_wait }}"
+    apt_lock_wait: "{{ shardwright_apt_lock_wait | default(host_apt_lock_wait) }}"
   any_errors_fatal: true
   register: host_prepared
 

@@ -7,9 +7,8 @@ argument_specs:
     author: The shardwright authors
     options:
       kubernetes_spec:
-        description: Path of cluster.yml on the control machine.
-        type: path
-        required: true
+        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+        type: raw
       kubernetes_allow:
         description: Hazards that you allow, by name. The error that asks for one gives its name.
         type: list

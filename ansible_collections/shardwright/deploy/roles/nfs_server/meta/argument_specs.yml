@@ -8,9 +8,8 @@ argument_specs:
     author: The shardwright authors
     options:
       nfs_server_spec:
-        description: Path of cluster.yml on the control machine.
-        type: path
-        required: true
+        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+        type: raw
       nfs_server_name:
         description: This machine, as C(server) names it in cluster.yml. The default is its address for ssh.
         type: str

@@ -1,5 +1,4 @@
 ---
-# Path of cluster.yml on the control machine. The inventory plugin shardwright.deploy.spec sets it.
-restore_spec: "{{ shardwright_spec }}"
-# More arguments of `shardwright restore`.
+# These older names still work. meta/argument_specs.yml lists the variables shardwright_*.
+restore_spec: "{{ shardwright_spec | default('') }}"
 restore_options: []

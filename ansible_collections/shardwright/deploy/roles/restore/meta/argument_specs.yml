@@ -1,21 +1,63 @@
 ---
 argument_specs:
   main:
-    short_description: Deploys a new cluster with the data of a backup
+    short_description: Restore a cluster from a backup
     description:
-      - Runs C(shardwright restore) once, on the control machine. It reaches the hosts as cluster.yml says.
+      - Deploys a new cluster with the data of a backup, or writes the data into a cluster that runs.
+      - The variable C(shardwright_spec) is the path of cluster.yml on the control machine, or a mapping with its fields.
     author: The shardwright authors
     options:
+      shardwright_allow:
+        description: Hazards that you allow, by name. The error message tells you the name.
+        type: list
+        elements: str
+      shardwright_plan:
+        description: Carry out the plan in this file, which C(out) or C(shardwright plan --out) wrote.
+        type: path
+      shardwright_restart:
+        description: Whether to restart servers that need it, one after the other. Default is true.
+        type: bool
+      shardwright_rebalance_primaries:
+        description: Spread primaries evenly over zones, racks and hosts, by manual failovers.
+        type: bool
+      shardwright_primary:
+        description: With Sentinels, make this server the primary, by a planned failover.
+        type: str
+      shardwright_bandwidth:
+        description: Limit for the data that is moved, in bytes per second, such as C(50mb).
+        type: str
+      shardwright_reports:
+        description: Directory of the reports, on the control machine. Default is C(reports).
+        type: path
+      shardwright_apt_lock_wait:
+        description: Seconds to wait for another process that installs packages. Default is 120.
+        type: int
+      shardwright_from_backup:
+        description: Restore this backup, or the newest one in this directory.
+        type: path
+      shardwright_into:
+        description: What gets the data of the backup. C(new), C(lost-shards) or C(running).
+        type: str
+      shardwright_identity:
+        description: Private key that decrypts the backup.
+        type: path
+      shardwright_signers:
+        description: Refuse a backup that none of these ssh keys has signed.
+        type: path
+      shardwright_server:
+        description: Server program on the control machine that reads snapshots. Default is the bundled one.
+        type: path
+      shardwright_shard:
+        description: Write only the keys of this shard that the running cluster lacks.
+        type: str
       restore_spec:
-        description: Path of cluster.yml on the control machine. The inventory plugin C(shardwright.deploy.spec) sets it.
-        type: path
-        required: true
+        description: Older name of C(shardwright_spec).
+        type: raw
       restore_from:
-        description: Directory of the backups, or one backup, on the control machine.
+        description: Older name of C(shardwright_from_backup).
         type: path
-        required: true
       restore_options:
-        description: More arguments of C(shardwright restore).
+        description: More options, as arguments of C(shardwright restore).
         type: list
         elements: str
         default: []

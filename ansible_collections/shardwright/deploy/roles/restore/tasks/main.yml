@@ -1,15 +1,10 @@
 ---
-- name: Run shardwright restore # noqa: run-once[task]
-  ansible.builtin.command:
-    argv: >-
-      {{ [ansible_playbook_python, '-c', 'from shardwright.frontends.cli import main; main()',
-      'restore', restore_spec, '--from', restore_from] + restore_options + (['--dry'] if ansible_check_mode else []) }}
-    chdir: "{{ '.' | realpath }}"
-  delegate_to: localhost
-  become: false
-  vars:
-    ansible_become: false
+# The module reads the variables shardwright_* itself. Its arguments here add their older names.
+- name: Restore a cluster from a backup # noqa: run-once[task]
+  shardwright.deploy.restore_cluster:
+    spec: "{{ restore_spec }}"
+    from_backup: "{{ shardwright_from_backup | default(restore_from) | default(omit) }}"
+    arguments: "{{ restore_options }}"
   run_once: true
-  check_mode: false
-  changed_when: true
+  any_errors_fatal: true
   register: restore_result

@@ -8,6 +8,5 @@ argument_specs:
     author: The shardwright authors
     options:
       storage_spec:
-        description: Path of cluster.yml on the control machine. The inventory plugin C(shardwright.deploy.spec) sets it.
-        type: path
-        required: true
+        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+        type: raw

@@ -5,7 +5,7 @@
     stages: [mounts]
     allow: "{{ cluster_allow | default([]) }}"
     lock: true
-    reports: "{{ cluster_reports | default(omit) }}"
+    reports: "{{ shardwright_reports | default(cluster_reports) | default(omit) }}"
   any_errors_fatal: true
   register: storage_looked
 

@@ -1,0 +1,238 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`shardwright.frontends.ansible.play.Play` for the task of an action plugin. All use of Ansible's internals is here.
+
+Ansible gives a task the connection to one host. `RunningPlay` builds those to other hosts as Ansible would for their
+own tasks: from their variables, by its `TaskExecutor`.
+"""
+
+from __future__ import annotations
+
+import json
+import multiprocessing
+import os
+import signal
+import threading
+import time
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+
+from ansible import constants
+from ansible.errors import AnsibleError, AnsibleUndefinedVariable, AnsibleValueOmittedError
+from ansible.executor.task_executor import TaskExecutor
+from ansible.template import Templar
+from ansible.utils.display import Display
+
+from shardwright.frontends.ansible.play import NoConnection
+from shardwright.spec.inventory import Inventory, InventoryHost, Tool
+
+_LOGIN_KEYWORDS = ("connection", "port", "remote_user", "become", "become_method", "become_user", "become_flags")
+
+
+def plain(value):
+    """A templated value without Ansible's own types. Values from ansible-vault are decrypted."""
+    return json.loads(
+        json.dumps(value, default=lambda other: dict(other) if isinstance(other, Mapping) else str(other))
+    )
+
+
+class PlayVariables:
+    """`Variables` from those of one host. A lookup has no more than that; it sees other hosts through `hostvars`."""
+
+    def __init__(self, variables, loader):
+        self._own = variables
+        self._loader = loader
+        self._guard = threading.RLock()  # Ansible's templates and plugin loaders are not made for threads
+        self._known = {}
+        self.host = variables.get("inventory_hostname", "localhost")
+        self.hosts = list(variables.get("ansible_play_batch") or [self.host])
+
+    @cached_property
+    def environment(self):
+        merged = {}
+        for layer in self._environments():
+            merged |= self.template(self.host, layer) or {}
+        return {name: str(value) for name, value in merged.items()}
+
+    @cached_property
+    def inventory(self):
+        groups = self._own.get("groups", {})
+        member_of = {str(name): [] for name in groups.get("all", ())}
+        for group, names in groups.items():
+            for name in names:
+                member_of[name].append(str(group))
+        hosts = tuple(InventoryHost(name, tuple(its), _Lazy(self, name)) for name, its in member_of.items())
+        return Inventory(Tool.ANSIBLE, hosts, tuple(map(str, self._own.get("ansible_inventory_sources", ()))))
+
+    def variable(self, host, name):
+        with self._guard:
+            variables = self._variables(host)
+            try:
+                return self.template(host, variables[name]) if name in variables else None
+            except AnsibleUndefinedVariable:
+                if name.lower().startswith("shardwright_") and name != "shardwright_spec":
+                    raise  # an option must not be ignored
+                return None
+
+    def written(self, host, name):
+        """The value of a variable before it is templated; None if it is not defined."""
+        return self._variables(host).get(name)
+
+    def template(self, host, value):
+        """The value with the variables of this host; None for `omit`."""
+        with self._guard:
+            try:
+                return plain(self._templar(host).template(value))
+            except AnsibleValueOmittedError:
+                return None
+
+    def _environments(self):
+        return self._own.get("environment") or ()
+
+    def _templar(self, host):
+        return Templar(self._loader, self._variables(host))
+
+    def _variables(self, host):
+        if host == self.host:
+            return self._own
+        if host not in self._known:
+            self._known[host] = self._read_variables(host)
+        return self._known[host]
+
+    def _read_variables(self, host):
+        return self._own["hostvars"].raw_get(host)
+
+
+class _Lazy(Mapping):
+    """The variables of a host, read on first use: a large inventory has many hosts that no cluster needs."""
+
+    def __init__(self, play, host):
+        self._play, self._host = play, host
+
+    def __getitem__(self, name):
+        return self._play.variable(self._host, name)
+
+    def __iter__(self):
+        return iter(())
+
+    def __len__(self):
+        return 0
+
+
+class RunningPlay(PlayVariables):
+    """`Play`."""
+
+    def __init__(self, action, variables):
+        super().__init__(variables, action._loader)
+        self._action = action
+        self._task = action._task
+        self._manager = self._task.get_variable_manager()
+        # The action's own context already has the login of its host. The worker's has only that of the command line.
+        self._context = multiprocessing.current_process()._play_context
+        self._idle = {}
+        self.check = bool(self._task.check_mode)
+        self.diff = bool(self._task.diff)
+        self.pid = os.getppid()
+        self.directory = Path(constants.DEFAULT_LOCAL_TMP)
+        self.strategy = str(self._task.get_play().strategy or "")
+
+    def end_with_play(self):
+        """End this task if ansible-playbook is killed. Ansible would let it go on, and it would keep the lock."""
+
+        def watch():
+            while os.getppid() == self.pid:
+                time.sleep(0.2)
+            os.kill(os.getpid(), signal.SIGTERM)  # Ansible's handler ends our ssh processes, too
+
+        threading.Thread(target=watch, daemon=True).start()
+
+    def execute(self, host, command, stdin, password):
+        try:
+            with self._guard:  # a connection plugin runs one command at a time
+                idle = self._idle.setdefault(host, [])
+                action = idle.pop() if idle else self._new_action(host)
+            become = action._connection.become
+            if become and password and not become.get_option("become_pass"):
+                become.set_option("become_pass", password.reveal())
+            result = action._low_level_execute_command(command, in_data=stdin)
+        except AnsibleError as error:
+            raise NoConnection(str(error)) from None
+        idle.append(action)
+        return result["rc"], result["stdout"], result["stderr"]
+
+    def transport(self, host):
+        with self._guard:
+            idle = self._idle.setdefault(host, [])
+            if not idle:
+                idle.append(self._new_action(host))
+            return idle[0]._connection.transport
+
+    def ssh_command(self, host, *options):
+        with self._guard:
+            connection = self._new_action(host)._connection
+            connection.set_option("password", None)  # only the shared connection has logged in with it
+            connection._play_context.password = None
+            connection.host = connection.get_option("host") or connection._play_context.remote_addr
+            return connection._build_command(connection.get_option("ssh_executable"), "ssh", *options, connection.host)
+
+    def say(self, text):
+        Display().display(text)
+
+    def warn(self, text):
+        Display().warning(text)
+
+    def detach(self):
+        Display().verbosity = 0
+        self._guard = threading.RLock()  # no thread of the parent exists here
+
+    def _environments(self):
+        layers = self._task.environment or []
+        return layers if isinstance(layers, list) else [layers]
+
+    def _read_variables(self, host):
+        variables = self._manager.get_vars(
+            play=self._task.get_play(),
+            host=self._manager._inventory.get_host(host),
+            task=self._task,
+            _hosts=self._own.get("ansible_play_hosts"),
+            _hosts_all=self._own.get("ansible_play_hosts_all"),
+        )
+        loop = (self._own.get("ansible_loop_var"), self._own.get("ansible_index_var"), "ansible_loop")
+        return variables | {name: self._own[name] for name in loop if name in self._own}
+
+    def _new_action(self, host):
+        """An action with a new connection to the host."""
+        with_delegation = host == self.host and self._task.delegate_to and not self._task.run_once
+        if with_delegation:
+            variables = self._own["ansible_delegated_vars"][self._task.delegate_to]
+            host = self._task.delegate_to
+        else:
+            variables = self._read_variables(host)
+        entry = self._manager._inventory.get_host(host)
+        templar = Templar(self._loader, variables)
+        task = self._task_for(templar)
+        context = self._context.set_task_and_variable_override(task, variables, templar._engine)
+        context.post_validate(templar._engine)
+        context.remote_addr = context.remote_addr or (entry.address if entry else host)
+        context.no_log = True  # with -vvv, Ansible would print our output, which has hashes of files with passwords
+        plugins = self._action._shared_loader_obj
+        executor = TaskExecutor(entry, task, variables, context, self._loader, plugins, None, self._manager)
+        kind = templar.template(variables.get("ansible_connection")) or task.connection
+        connection = executor._connection = executor._get_connection(variables, templar._engine, kind)
+        executor._set_connection_options(variables, templar._engine)
+        if connection.transport == "local":
+            connection.set_option("pipelining", True)  # else a become password takes the place of our stdin
+        return type(self._action)(task, connection, context, self._loader, templar, plugins)
+
+    def _task_for(self, templar):
+        """A copy of the task, whose keywords for the login are templated again, with the variables of another host."""
+        task = self._task.copy(exclude_tasks=True)
+        task.delegate_to = None
+        for keyword in _LOGIN_KEYWORDS:
+            written = (
+                task._ds.get(keyword) if keyword in (task._ds or ()) else task._get_parent_attribute(keyword, True)
+            )
+            if isinstance(written, str) and "{{" in written:
+                setattr(task, keyword, written)
+                setattr(task, keyword, task.post_validate_attribute(keyword, templar=templar._engine))
+        return task

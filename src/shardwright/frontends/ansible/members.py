@@ -1,0 +1,136 @@
+"""`PlayCluster`: a cluster, and which hosts of the running play are its hosts. All others are left alone."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from shardwright.app.environment import Environment
+from shardwright.errors import PlanError
+from shardwright.frontends.ansible.connections import PlayConnections
+from shardwright.frontends.ansible.play import Play
+from shardwright.frontends.ansible.play_lock import PlayLock
+from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, name_of, number
+from shardwright.spec.model import HostSpec
+
+TOOL = Tool.ANSIBLE
+_HINT = "name hosts in the inventory as in cluster.yml, or set the variable shardwright_host"
+
+
+class PlayCluster:
+    """The environment of a task, with the logins and the lock of its play."""
+
+    def __init__(self, play: Play, environment: Environment) -> None:
+        self.play = play
+        self.environment = environment
+        self.connections = PlayConnections(play, self.name_of)
+        self.lock = PlayLock(play, environment.spec.name)
+        self._names: dict[str, str | None] = {}
+
+    def allow(self, hazards: tuple[str, ...]) -> None:
+        """Give the environment the consents of the task: in CI, it needs one to make a CA. Check mode makes none."""
+        self.environment = replace(self.environment, allowed=hazards, makes_ca=not self.play.check)
+
+    def name_of(self, host: HostSpec) -> str | None:
+        """The inventory's name for a host of the spec; None if the inventory does not have it.
+
+        Raises:
+            PlanError: ``host-ambiguous``.
+        """
+        if host.name not in self._names:
+            self._names[host.name] = self._find(host)
+        return self._names[host.name]
+
+    def is_in_inventory(self) -> bool:
+        """Whether the inventory has any host of the spec."""
+        return any(map(self.name_of, self.environment.spec.hosts))
+
+    def in_play(self) -> tuple[HostSpec, ...]:
+        """The hosts of the spec that the play works on.
+
+        Raises:
+            PlanError: ``host-unknown``: the inventory has none of them.
+        """
+        hosts = self.environment.spec.hosts
+        if hosts and not self.is_in_inventory():
+            raise _unknown(self.environment, self.play.host)
+        return tuple(host for host in hosts if self.name_of(host) in self.play.hosts)
+
+    def leader(self) -> str | None:
+        """The first host of the play that belongs to the cluster. Its variables are the options of the run."""
+        hosts = self.environment.spec.hosts
+        for name in self.play.hosts:
+            if self.play.variable(name, "shardwright_host") in [host.name for host in hosts]:
+                return name  # without reading the variables of all other hosts
+            if name in map(self.name_of, hosts):
+                return name
+        return None
+
+    def own_host(self, name: str | None) -> HostSpec | None:
+        """The host of the spec that this task runs for; None if it runs for a host outside the cluster.
+
+        Args:
+            name: its name in the spec, if the task gives one.
+
+        Raises:
+            PlanError: ``host-unknown``.
+        """
+        play, hosts = self.play, self.environment.spec.hosts
+        name = name or play.variable(play.host, "shardwright_host")
+        for host in hosts:
+            if host.name == (name or play.host):
+                self._names[host.name] = play.host
+                return host
+        if name:
+            raise _unknown(self.environment, name)
+        return next((host for host in self.in_play() if self.name_of(host) == play.host), None)
+
+    def _find(self, host: HostSpec) -> str | None:
+        """Match by the first rule that has a match. The ssh port tells hosts behind one address apart."""
+        origin, inventory = self.environment.origin, self.play.inventory
+        pool = inventory.members(origin.group) if origin and origin.running else inventory.hosts
+        unnamed = [other for other in pool if other.value(TOOL, "name") is None]
+        matches = (
+            [other for other in pool if other.value(TOOL, "name") == host.name]
+            or [other for other in unnamed if name_of(other, TOOL) == host.name]
+            or [other for other in unnamed if _is_reached_as(other, host)]
+        )
+        matches = [other for other in matches if not self._of_another_spec(other, host)]
+        names = [other.name for other in matches if other.name in self.play.hosts] or [other.name for other in matches]
+        if len(names) > 1:
+            hint = f"set the variable shardwright_host: {host.name} for exactly one of them"
+            raise PlanError("host-ambiguous", f"{host.name} matches {', '.join(names)} in the inventory", hint=hint)
+        if not names and host.connect == LOCAL and "localhost" in self.play.hosts:
+            return "localhost"
+        return next(iter(names), None)
+
+    def _of_another_spec(self, other: InventoryHost, host: HostSpec) -> bool:
+        """Whether a namesake is another machine, with a spec of its own."""
+        spec = other.value(TOOL, "spec")
+        return spec not in (None, self.play.variable(self.play.host, "shardwright_spec")) and not (
+            other.name in self.play.hosts or _is_reached_as(other, host)
+        )
+
+
+def host_of(environment: Environment, name: str) -> HostSpec:
+    """The host with this name in the spec.
+
+    Raises:
+        PlanError: ``host-unknown``.
+    """
+    for host in environment.spec.hosts:
+        if host.name == name:
+            return host
+    raise _unknown(environment, name)
+
+
+def _unknown(environment: Environment, name: str) -> PlanError:
+    known = ", ".join(host.name for host in environment.spec.hosts)
+    return PlanError("host-unknown", f"{environment.name} names no host {name!r}; it has {known}", hint=_HINT)
+
+
+def _is_reached_as(other: InventoryHost, host: HostSpec) -> bool:
+    if host.connect == LOCAL:
+        return other.name in ("localhost", "127.0.0.1") and other.target(TOOL) == LOCAL
+    targets = {other.name, other.target(TOOL), other.value(TOOL, "address")}
+    same_port = number(other.value(TOOL, "port") or 22) == (host.ssh.port or 22)
+    return same_port and not targets.isdisjoint({host.connect, host.address})

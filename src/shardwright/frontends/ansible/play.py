@@ -1,0 +1,85 @@
+"""`Play`: what the collection tells shardwright about the running play, and how it reaches hosts. Imports no Ansible."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Protocol
+
+from shardwright.model.secret import Secret
+from shardwright.spec.inventory import Inventory
+
+
+class NoConnection(Exception):
+    """The host can't be reached, or refuses the login or `become`. The text is the message of Ansible or ssh."""
+
+
+class Variables(Protocol):
+    """The variables of a play. Hosts are named as in the inventory.
+
+    Attributes:
+        hosts: the hosts that the play works on now, without those that have failed.
+        inventory: all hosts of the inventory, also those outside the play.
+        environment: the play's `environment:` keyword.
+    """
+
+    @property
+    def hosts(self) -> Sequence[str]: ...
+
+    @property
+    def inventory(self) -> Inventory: ...
+
+    @property
+    def environment(self) -> Mapping[str, str]: ...
+
+    def variable(self, host: str, name: str) -> Any:
+        """The value of a variable as plain data, templated and decrypted; None if it is not defined."""
+        ...
+
+
+class Play(Variables, Protocol):
+    """The play, as one task sees it. Several threads may use it at once.
+
+    Attributes:
+        host: the host that the task runs for.
+        check: whether the task runs in check mode.
+        diff: whether it should show differences.
+        pid: the process of ansible-playbook.
+        directory: a private directory, which Ansible removes when that process ends.
+    """
+
+    host: str
+    check: bool
+    diff: bool
+    pid: int
+    directory: Path
+
+    def execute(self, host: str, command: str, stdin: bytes, password: Secret | None) -> tuple[int, str, str]:
+        """Run a command through the host's connection and become plugins; return exit code, stdout and stderr.
+
+        `password` is for `become`, if the play has none.
+
+        Raises:
+            NoConnection: the command could not be started.
+        """
+        ...
+
+    def transport(self, host: str) -> str:
+        """The kind of the host's connection, such as ``ssh`` or ``local``."""
+        ...
+
+    def ssh_command(self, host: str, *options: str) -> list[bytes]:
+        """Ansible's own ssh command line for the host, with more options. It uses Ansible's shared connection."""
+        ...
+
+    def say(self, text: str) -> None:
+        """Print progress."""
+        ...
+
+    def warn(self, text: str) -> None:
+        """Print a warning."""
+        ...
+
+    def detach(self) -> None:
+        """Stop all output. For a forked process that outlives the task."""
+        ...

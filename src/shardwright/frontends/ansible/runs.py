@@ -1,0 +1,213 @@
+"""`carry_out`: one task does a whole verb through `app.run`. Its options are arguments of the task, or variables."""
+
+from __future__ import annotations
+
+import io
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from shardwright.app.hosts.site import HostSite
+from shardwright.app.request import NAMES, OPTIONS, Request, parse_request
+from shardwright.app.run import FrontEnd, Outcome, run
+from shardwright.app.session import Session
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.frontends.ansible.differences import differences
+from shardwright.frontends.ansible.members import PlayCluster
+from shardwright.frontends.ansible.results import Result, outside
+from shardwright.frontends.outcome_text import show_outcome
+from shardwright.model.option_words import for_ansible
+from shardwright.model.progress import no_progress
+from shardwright.model.run import Command
+from shardwright.platforms.hosts.blueprint.model import File
+from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.state.host_findings import LeftOut
+from shardwright.report import terminal
+
+LEFT_OUT = LeftOut("this play", "run the whole site playbook, without --limit and --tags")
+_COPIES = (Command.BACKUP, Command.RESTORE)
+
+
+def option_names(verb: str) -> tuple[str, ...]:
+    """The options of a verb. Each is also the variable ``shardwright_<name>``."""
+    return (*NAMES[Command(verb)], *(("out",) if verb == Command.DEPLOY else ()))
+
+
+def carry_out(cluster: PlayCluster, verb: str, given: Mapping[str, Any], host: str) -> Result:
+    """Run the verb on the hosts of the play that belong to the cluster.
+
+    Args:
+        cluster: the cluster of the play.
+        verb: deploy, restore, remove, drift or backup.
+        given: the arguments of the task. `arguments` are those of the command line.
+        host: the host whose variables give the other options.
+
+    Raises:
+        ShardwrightError: the run was refused, or has failed. An unhealthy cluster is a result with `failed`.
+    """
+    play, command = cluster.play, Command(verb)
+    values = {name: given.get(name) for name in option_names(verb)}
+    values |= {name: play.variable(host, f"shardwright_{name}") for name, value in values.items() if value is None}
+    dry = play.check
+    for name, value in _flags(given.get("arguments") or (), verb):
+        dry = dry or name == "dry"
+        values[name] = [*(values["allow"] or ()), value] if name == "allow" else value
+    request = _request(cluster, command, values, dry=dry)
+
+    # The roles backup and restore ran the command line once, so released plays give them no hosts, or no become.
+    limited = command is Command.RESTORE and play.variable(host, "ansible_limit") and cluster.is_in_inventory()
+    hosts = None if command in _COPIES and not limited else [member.name for member in cluster.in_play()]
+    if hosts == [] and cluster.environment.spec.hosts:
+        play.warn(f"no host of {cluster.environment.spec.name} is in this play, so nothing was done")
+        return outside()
+    if command in _COPIES:
+        cluster.connections.sudo_as_in_spec()
+        os.environ.update(play.environment)  # for restic and rclone
+    if not request.dry and command is not Command.DRIFT:
+        cluster.lock.release()  # an earlier role of the playbook may hold it, and the run takes it itself
+    return run_request(cluster, request, hosts)
+
+
+def run_request(cluster: PlayCluster, request: Request, hosts: Sequence[str] | None = None) -> Result:
+    """Run a request on these hosts of the spec, or on all. Print how it ended."""
+    front_end = front_end_of(cluster, hosts)
+    deploys = request.command in (Command.DEPLOY, Command.PLAN)
+    if not (deploys and cluster.play.diff):
+        return result_of(cluster, request, run(cluster.environment, request, front_end))
+    if request.dry:
+        outcome, files = _preview(cluster, request, front_end)
+        return result_of(cluster, request, outcome) | {"diff": files}
+    files = []
+    if request.from_backup is None:
+        with suppress(ShardwrightError):  # the run meets it again, and records it
+            _, files = _preview(cluster, replace(request, dry=True), replace(front_end, progress=no_progress, warn=id))
+    return result_of(cluster, request, run(cluster.environment, request, front_end)) | {"diff": files}
+
+
+def front_end_of(cluster: PlayCluster, hosts: Sequence[str] | None = None) -> FrontEnd:
+    """What a run gets from the play. Without a host of the cluster in the play, it logs in as the spec says."""
+    play, spec = cluster.play, cluster.environment.spec
+    if kubeconfig := play.environment.get("KUBECONFIG"):
+        os.environ["KUBECONFIG"] = kubeconfig  # each task has a process of its own
+    return FrontEnd(
+        connections=cluster.connections if cluster.leader() else None,
+        hosts=hosts if hosts is not None and len(hosts) < len(spec.hosts) else None,
+        left_out=LEFT_OUT,
+        progress=terminal.PlainProgress(_Lines(cluster)),
+        warn=play.warn,
+        wording=for_ansible,
+    )
+
+
+def result_of(cluster: PlayCluster, request: Request, outcome: Outcome) -> Result:
+    """Print the preview or the report, and return the values that other tasks may need.
+
+    Raises:
+        ShardwrightError: the refusal that a preview has found.
+    """
+    stream = io.StringIO()
+    show_outcome(outcome, cluster.environment, stream, full=cluster.play.diff)
+    text = stream.getvalue().rstrip("\n")
+    if text:
+        cluster.play.say(text)
+    if outcome.error is not None:
+        raise outcome.error
+    result: Result = {"changed": outcome.changed, "rc": outcome.exit_code, "steps": [], "done": []}
+    result |= {"stdout": "\n".join(outcome.notes), "stdout_lines": list(outcome.notes)}
+    result |= _of_preview(outcome) | _of_record(outcome, request) | _of_proof(outcome)
+    return result | ({"failed": True, "msg": text, "exit_code": outcome.exit_code} if outcome.exit_code else {})
+
+
+def _of_preview(outcome: Outcome) -> Result:
+    if (preview := outcome.preview) is None:
+        return {}
+    result: Result = {"done": [f"{place.place}: {change}" for place in preview.places for change in place.changes]}
+    if preview.servers is not None:
+        plan = preview.servers.made
+        result["fingerprint"] = plan.fingerprint
+        result["steps"] = [str(step) for step in plan.steps]
+        result["hazards"] = [{"code": h.code, "subject": h.subject, "message": h.message} for h in plan.hazards]
+    return result
+
+
+def _of_record(outcome: Outcome, request: Request) -> Result:
+    if (record := outcome.record) is None:
+        return {}
+    return {
+        "verdict": record.verdict.value,
+        "steps": list(record.steps),
+        "done": [f"{place}: {change}" for place, change in record.host_changes],
+        "report": str(request.reports / "latest.html"),
+    }
+
+
+def _of_proof(outcome: Outcome) -> Result:
+    if (proof := outcome.proof) is None:
+        return {}
+    findings = [
+        {"code": f.code, "severity": f.severity.value, "subject": f.subject, "message": f.message}
+        for f in proof.report.findings
+    ]
+    return {"findings": findings, "nodes": {str(seat): node for seat, node in proof.identities.items()}}
+
+
+def _preview(cluster: PlayCluster, request: Request, front_end: FrontEnd) -> tuple[Outcome, list[dict[str, str]]]:
+    """The outcome of a dry run, and how the files on hosts would differ."""
+    sessions: list[Session] = []
+    outcome = run(cluster.environment, request, replace(front_end, begun=sessions.append))
+    site = sessions[0].installed
+    if not isinstance(site, HostSite) or outcome.error is not None or front_end.connections is None:
+        return outcome, []
+
+    def files_of(host: HostInspection) -> list[dict[str, str]]:
+        changes = [change for change in host.wanted().changes if isinstance(change.action, File)]
+        return differences(site.access.shell, host, changes, f"{host.spec.name}:")
+
+    rows = run_parallel(files_of, [host for host in site.included if host.seen is not None])
+    return outcome, [row for of_host in rows for row in of_host]
+
+
+def _request(cluster: PlayCluster, command: Command, values: dict[str, Any], *, dry: bool) -> Request:
+    schedule = cluster.environment.spec.backup
+    if command is Command.BACKUP and values["to"] is None and schedule is not None:
+        declared = _flags(("--to", schedule.directory, "--keep", str(schedule.keep), *schedule.options), command)
+        values = values | {name: value for name, value in declared if values[name] is None}
+    request = parse_request(command, values, dry=dry)
+    if values.get("out") is None:
+        return request
+    if not dry:
+        raise PlanError("option-refused", "out saves a plan, but this run would deploy", hint="add --check")
+    return replace(request, out=OPTIONS["out"].read("out", values["out"]))
+
+
+def _flags(arguments: Sequence[str], verb: str) -> Iterator[tuple[str, object]]:
+    """The options in arguments of the command line: ``--keep 7``, ``--keep=7``, ``--resume``, ``--data keep=7``."""
+    words = iter(arguments)
+    for word in words:
+        flag, joined, value = word.partition("=")
+        if flag == "--data":
+            flag, joined, value = f"--{value or next(words, '')}".partition("=")
+        name = flag.removeprefix("--").replace("-", "_")
+        name = "from_backup" if name == "from" else name
+        if not flag.startswith("--") or name not in (*option_names(verb), "dry"):
+            hint = f"one of: {', '.join(option_names(verb))}"
+            raise PlanError("option-refused", f"{verb} has no option {flag}", hint=hint)
+        if name == "dry" or not (joined or OPTIONS[name].metavar):
+            yield name, True
+        else:
+            yield name, value if joined else next(words, "")
+
+
+class _Lines(io.StringIO):
+    """A stream that prints each written line in the play."""
+
+    def __init__(self, cluster: PlayCluster) -> None:
+        super().__init__()
+        self._say = cluster.play.say
+
+    def write(self, text: str) -> int:
+        self._say(text.rstrip("\n"))
+        return len(text)
