@@ -7,8 +7,7 @@ import shlex
 from pathlib import Path
 
 import pytest
-from tests.unit.ansible.conftest import SmallPlay
-from tests.unit.ansible.conftest import PASSWORD
+from tests.unit.ansible.conftest import PASSWORD, SmallPlay
 
 from shardwright.adapters.ansible_inventory import read_inventory
 from shardwright.errors import ApplyError, SpecError

@@ -8,10 +8,10 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+from shardwright.frontends.ansible.remote_script import Remote
 from tests.kit.local_shell import local_shell
 
 from shardwright.adapters.ssh import send_all
-from shardwright.frontends.ansible.remote_script import Remote
 from shardwright.platforms.hosts.blueprint.model import BundleSource
 from shardwright.platforms.hosts.bootstrap import BEGINS, Root
 from shardwright.platforms.hosts.changes.actions import InstallBundle, ReloadManager

@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 ---
 module: backup_cluster
 short_description: Back up a cluster
-version_added: 0.2.0
+version_added: 0.3.0
 author: The shardwright authors (@shardwright)
 description:
   - Copies a snapshot of every shard to the control machine. Clients can go on writing.

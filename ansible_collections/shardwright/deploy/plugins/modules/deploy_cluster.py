@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 ---
 module: deploy_cluster
 short_description: Deploy a cluster and prove it
-version_added: 0.2.0
+version_added: 0.3.0
 author: The shardwright authors (@shardwright)
 description:
   - Installs, configures and starts the servers on all hosts, forms or changes the cluster, and verifies it.

@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 ---
 module: detect_drift
 short_description: Find what differs from cluster.yml
-version_added: 0.2.0
+version_added: 0.3.0
 author: The shardwright authors (@shardwright)
 description:
   - Compares hosts and servers with cluster.yml, and fails if they differ. It changes nothing.

@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 ---
 module: remove_cluster
 short_description: Remove a cluster
-version_added: 0.2.0
+version_added: 0.3.0
 author: The shardwright authors (@shardwright)
 description:
   - Stops the servers, and removes their services and configuration. The data stays, unless you confirm its deletion.

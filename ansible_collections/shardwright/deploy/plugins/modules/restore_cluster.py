@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 ---
 module: restore_cluster
 short_description: Restore a cluster from a backup
-version_added: 0.2.0
+version_added: 0.3.0
 author: The shardwright authors (@shardwright)
 description:
   - Deploys a new cluster with the data of a backup, or writes the data into a cluster that runs.
