@@ -117,5 +117,5 @@ def test_sentinels_from_a_pyinfra_inventory(lab, tmp_path):
     project.pyinfra(first, primary, replica)
     project.refuses("deploy", 4, "forgets-host", f"{last.address}:6400 (replica, down)")
     assert not has_files(first, "ha")
-    project.succeeds("deploy", "--data", "allow=forgets-host")
+    project.succeeds("deploy", "--allow", "forgets-host")
     assert {row["ip"] for row in sentinel.sentinel_slaves("ha")} == {first.address, replica.address}

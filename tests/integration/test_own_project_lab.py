@@ -17,7 +17,7 @@ from tests.kit.environments import CANARY, ROOT, Result, client
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
-SUDO_PASSWORD = "su-d0 'pa\"ss$"
+SUDO_PASSWORD = "r00t-pw 'pa\"ss$"
 KEYS = 2000
 INVENTORY = """\
 import os
@@ -116,7 +116,7 @@ class Project:
         print(f"$ {line}\n{done.stdout}exit {done.returncode}")
         assert "Traceback" not in done.stdout
         assert "can4ry" not in done.stdout
-        assert "su-d0" not in done.stdout
+        assert "r00t-pw" not in done.stdout
         return Result(done.returncode, done.stdout, "")
 
     def files_of_ours(self, *hosts):
@@ -248,7 +248,7 @@ def test_a_condition_that_is_false_on_all_hosts_skips_the_deploy(deployed, chang
     deployed.write("never.py", IMPORTS + 'cluster("cache.yml", _if=lambda: False)\n')
     result = deployed.type("pyinfra -y inventory.py never.py")
     assert not changed()
-    assert "nothing was done or checked" in result.out
+    assert "cache: deploy did not run" in result.out
     assert result.code == 0
 
 

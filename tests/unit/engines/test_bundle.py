@@ -4,6 +4,7 @@ import gzip
 import hashlib
 import io
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -338,7 +339,7 @@ def test_a_build_without_its_library_says_what_to_install(tmp_path: Path, monkey
     monkeypatch.setitem(sys.modules, "debian", None)
     with pytest.raises(ApplyError, match="python-debian is not installed") as caught:
         build_bundle(tmp_path, BuildRequest())
-    assert "shardwright[bundle]" in caught.value.hint
+    assert re.search(r'pip install .*"python-debian>=', caught.value.hint)
 
 
 def test_a_machine_without_a_debian_mirror_must_name_one(tmp_path: Path) -> None:

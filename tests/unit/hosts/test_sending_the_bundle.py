@@ -2,13 +2,11 @@
 
 import hashlib
 import random
-import subprocess
 import tracemalloc
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from shardwright.frontends.ansible.remote_script import Remote
 from tests.kit.local_shell import local_shell
 
 from shardwright.adapters.ssh import send_all
@@ -41,20 +39,11 @@ def with_archive(blueprint, tmp_path, content):
     return replace(blueprint, engine=replace(blueprint.engine, source=source))
 
 
-def ansible_shell():
-    def run(command, stdin):
-        done = subprocess.run(["sh", "-c", command], input=stdin, capture_output=True, check=False, timeout=60)
-        return done.returncode, done.stdout.decode(), done.stderr.decode()
-
-    return Remote(run)
-
-
-@pytest.mark.parametrize("shell", [local_shell, ansible_shell])
-def test_the_archive_arrives_whole_also_after_it_was_replaced(shell, blueprint, tmp_path):
+def test_the_archive_arrives_whole_also_after_it_was_replaced(blueprint, tmp_path):
     for content in (random.randbytes(SIZE), b"another"):
         bundled = with_archive(blueprint, tmp_path, content)
         script = batch_script(INSTALL, bundled, "debian", "", lock_wait=0)
-        output = shell().change(HOST, script, seconds=60, attachment=attachment_of(INSTALL, bundled))
+        output = local_shell().change(HOST, script, seconds=60, attachment=attachment_of(INSTALL, bundled))
         assert read_result(output.lines, INSTALL, output.ok, output.errors).done == tuple(INSTALL)
         assert (tmp_path / "arrived").read_bytes() == content
 

@@ -23,21 +23,27 @@ from shardwright.spec.load import loads
 PROSE = {
     "X",
     "again",
+    "asks",
+    "becomes",
+    "began",
     "can't",
     "begins",
     "creates",
+    "decides",
     "does",
+    "has",
     "knows",
     "made",
     "may",
     "needs",
+    "output",
     "supports",
     "switch",
     "writes",
 }
 """What follows the program's name where a sentence is about it."""
 FOREIGN = {
-    *("--ask-become-pass", "--tags", "--list"),  # ansible
+    *("--ask-become-pass", "--check", "--tags", "--list"),  # ansible
     *("--force-reinstall", "--no-build-isolation", "--no-deps", "--only-binary", "--platform"),  # pip
     *("--find-links", "--no-index", "--wheel-dir", "--python"),  # pip, uv
     *(
@@ -75,7 +81,7 @@ def refusal(command: click.Command, words: list[str], text: Text) -> str:
         return "" if text.general else error.format_message()
     except click.UsageError as error:
         return error.format_message()
-    unnamed = "environment" in given and given["environment"] in (None, "local") and not given.get("plan_file")
+    unnamed = "environment" in given and given["environment"] in (None, "local") and not given.get("plan")
     return "names no environment" if unnamed and not text.general else ""
 
 
