@@ -13,6 +13,7 @@ from shardwright.model.plan import Failover, ForceFullResync, Forget, Plan, Repl
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
+from shardwright.model.wire import Silence
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Health, Observation, PeerView, Role
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
@@ -75,6 +76,15 @@ def test_a_silent_node_is_named_with_its_zone_and_reason(version: str) -> None:
     assert "zone a" in raised.value.message
     assert "refused" in raised.value.message
     assert raised.value.hint
+
+
+@pytest.mark.parametrize("reason", ["timed-out", "unreachable", "refused"])
+def test_closed_client_ports_get_the_hint_to_go_through_ssh(reason: str) -> None:
+    silences = {seat: Silence(seat, reason, "no answer") for seat in seen().views}
+    with pytest.raises(ObservationError) as raised:
+        planned(Observation({}, silences))
+    assert "transport: ssh" in raised.value.hint
+    assert "kill" not in raised.value.hint
 
 
 def test_new_replicas_of_large_shards_get_the_time_to_copy_them() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
@@ -12,11 +12,13 @@ from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.server.error_replies import lacks_right
 
+_FIREWALL = "if a firewall keeps this machine from the client ports, open them, or set  transport: ssh  in cluster.yml"
 _WAYS = {
     "unauthorised": "give the password that the servers have; to change it:  shardwright explain rotating",
     "refused": f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start",
-    "timed-out": "check that its host is up, and its port is open from here. If so, the server hangs: read its log, and see "
-    "its process (ps). State T means stopped: kill -CONT PID continues it",
+    "timed-out": f"check that its host is up; {_FIREWALL}. Otherwise the server hangs: read its log, and see its "
+    "process (ps). State T means stopped: kill -CONT PID continues it",
+    "unreachable": f"check that its host is up; {_FIREWALL}",
     "loading": "wait until it has loaded its data",
     "busy": "it runs a script: wait until it ends, or run SCRIPT KILL (FUNCTION KILL) there",
     "tls-refused": f"see the findings on certificates: shardwright verify {ENVIRONMENT}",
@@ -36,6 +38,16 @@ def remedy(silence: Silence | None) -> str:
 def remedies(silences: Iterable[Silence | None]) -> str:
     """How to bring these servers back. Repeats no advice."""
     return "; ".join(dict.fromkeys(map(remedy, silences)))
+
+
+def refusal_hint(silences: Sequence[Silence | None], asked: int) -> str:
+    """The hint of a run that stops for these silences. If none of the `asked` servers is reached, suspect a firewall."""
+    reasons = {silence.reason if silence else "" for silence in silences}
+    everyone = len(silences) == asked
+    if everyone and reasons <= {"timed-out", "unreachable"}:
+        return f"check that the hosts are up; {_FIREWALL}"
+    advice = f"bring them back: {remedies(silences)}"
+    return f"{advice}; {_FIREWALL}" if everyone and reasons == {"refused"} else advice
 
 
 def lacking_rights(silences: Mapping[Seat, Silence]) -> ObservationError | None:

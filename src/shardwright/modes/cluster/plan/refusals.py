@@ -21,7 +21,7 @@ from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.silence_remedies import remedies
+from shardwright.modes.replication.silence_remedies import refusal_hint
 from shardwright.server.limits import disk_hint
 
 
@@ -169,11 +169,12 @@ def _silent(topology: Topology, state: ClusterState) -> None:
         lines.append(
             f"clients can miss keys of {count(len(state.open_slots), 'half-moved slot')} until a deploy succeeds"
         )
+    advice = refusal_hint([silences.get(seat) for seat in missing], len(topology.nodes))
     raise ServersSilent(
         f"{len(missing)} of {len(topology.nodes)} nodes did not answer:\n" + "\n".join(lines),
         len(missing),
         len(topology.nodes),
-        hint=f"{first}bring them back: {remedies(map(silences.get, missing))}; then run the same command again"
+        hint=f"{first}{advice}; then run the same command again"
         + (f"; at least {few} of the primaries must come back (shardwright explain majority-lost)" if few else ""),
     )
 
