@@ -54,7 +54,7 @@ def not_writable(directory: Path, error: OSError) -> ApplyError:
         "reports-not-writable",
         f"can't write in {directory.absolute()}: {error.strerror or error}",
         hint="free space there, or give another directory: --reports DIRECTORY (pyinfra: --data reports=DIRECTORY, "
-        "Ansible: cluster_reports)",
+        "Ansible: shardwright_reports)",
     )
 
 

@@ -15,6 +15,8 @@ from dataclasses import dataclass
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
 _SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "command", "open")
 _USER_FIELDS = (*_SECRET_FIELDS, "role", "keys", "channels", "rules")
+_SECTIONS = ("tls", "users", "ssh")
+"""Fields of the top level that people put under `security`."""
 _NULLS = ("", "~", "null", "Null", "NULL")
 _TRUE = ("true", "True", "TRUE")
 _FALSE = ("false", "False", "FALSE")
@@ -66,7 +68,7 @@ def printable(text: str) -> str:
 def key_shown(above: tuple[str | int, ...], key: str) -> str:
     """A key for a message. Where secrets belong, it is hidden unless it resembles a known field."""
     known = _USER_FIELDS if above[:1] == ("users",) else _SECRET_FIELDS
-    if is_secret(above) and not difflib.get_close_matches(key, known, n=1, cutoff=0.55):
+    if is_secret(above) and key not in _SECTIONS and not difflib.get_close_matches(key, known, n=1, cutoff=0.55):
         return f"<{len(key)} characters>"
     return shown((), key, "a key") if key else '""'
 
