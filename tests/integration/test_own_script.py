@@ -22,7 +22,7 @@ IMPORTS = """\
 from pyinfra import host, local
 from pyinfra.api import deploy
 from pyinfra.operations import server
-from shardwright.deploys import cluster, verify
+from shardwright.deploys import backup, cluster, verify
 """
 RELEASED_RESTORE = '''\
 """Deploy a new cluster with the data of a backup. Clients can't log in before all data is there:"""
@@ -260,6 +260,25 @@ def test_a_dry_run_only_warns_of_what_earlier_operations_may_change(bare):
     assert alone.code != 0, alone
     assert "[port-taken]" in after.out, after
     assert after.code == 0, after
+
+
+def test_a_dry_run_only_warns_of_what_an_earlier_call_supplies(bare):
+    alone = asking(bare, write(bare, "alone.py", 'backup(to="saved")\n'), "--dry")
+    assert (error_codes(alone), alone.code) == (["slots-unsettled"], 4), alone
+    after = asking(bare, write(bare, "after.py", 'cluster()\nverify()\nbackup(to="saved")\n'), "--dry")
+    assert "[slots-unsettled]" in after.out, after
+    assert "a preview does not run verify" in after.out, after
+    assert (after.code, answering(bare)) == (0, []), after
+
+
+def test_one_backup_is_not_restored_into_two_clusters(bare):
+    (bare.directory / "other.yml").write_text(bare.spec().replace(bare.name, "other"))
+    (bare.directory / "saved").mkdir()
+    (bare.directory / "saved/manifest.json").write_text("{}")
+    script = write(bare, "two.py", 'cluster("cluster.yml")\ncluster("other.yml")\n')
+    result = pyinfra(bare, script, "--data", "from_backup=saved", inventory=OWN)
+    assert f"would be restored into other and {bare.name}" in result.err, result
+    assert (result.code, answering(bare)) == (4, []), result
 
 
 @pytest.mark.parametrize(

@@ -32,6 +32,15 @@ _NEEDS_HOSTS = (*_INSTALLS, Command.REMOVE, Command.PRUNE, Command.DRILL, Comman
 """Verbs that fail without a login on the hosts. The others can do with the servers alone."""
 _LOCKS = (Command.DEPLOY, Command.APPLY, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
 _COPIES = (Command.BACKUP, Command.RESTORE)
+_ENDED_BY = {
+    "slots-unsettled": Command.DEPLOY,
+    "nodes-silent": Command.DEPLOY,
+    "pods-missing": Command.DEPLOY,
+    "restore-not-empty": Command.REMOVE,
+    "backups-unreadable": Command.BACKUP,
+    "backup-incomplete": Command.BACKUP,
+}
+"""Refusals, and the verb that may remove their cause if it runs first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +53,8 @@ class FrontEnd:
         left_out: how the report explains that the others were left out.
         unsettled: names of the hosts on which the user's own steps come first. These may still supply what is missing
             there, so a preview only warns of it.
+        earlier: verbs that come first for the same cluster, and would change something. A preview only warns of what
+            they may still supply.
         progress: receives progress events.
         warn: called with warnings that are not part of the result.
         wording: replaces options in the text of errors by those of the front end.
@@ -55,6 +66,7 @@ class FrontEnd:
     hosts: Collection[str] | None = None
     left_out: LeftOut = LIMITED
     unsettled: Collection[str] = ()
+    earlier: Collection[Command] = ()
     progress: Progress = no_progress
     warn: Callable[[str], object] = warn_on_stderr
     wording: Wording = str
@@ -110,7 +122,14 @@ def run(environment: Environment, request: Request, front_end: FrontEnd) -> Outc
             record_refusal(environment, request, front_end, error)
             raise
         front_end.begun(session)
-        return run_stages(session, stages_of(request))
+        try:
+            return run_stages(session, stages_of(request))
+        except ShardwrightError as error:
+            verb = _ENDED_BY.get(error.code)
+            if not request.dry or verb not in front_end.earlier:
+                raise
+            note = f"warning: unless the {verb} before it changes that, the run stops: {error.message} [{error.code}]"
+            return Outcome(notes=(note,), changed=True)
 
 
 def stages_of(request: Request) -> tuple[Stage, ...]:
@@ -129,9 +148,9 @@ def stages_of(request: Request) -> tuple[Stage, ...]:
         case Command.APPLY:
             return deploy.APPLY
         case Command.VERIFY:
-            return (_look,) if request.dry else (_look, verify.verify)
+            return (_look, _announce_check if request.dry else verify.verify)
         case Command.DRIFT:
-            return (_look,) if request.dry else (_look, verify.drift)
+            return (_look, _announce_check if request.dry else verify.drift)
         case Command.REMOVE:
             return (_remove,) if request.dry else (deploy.take_lock, _remove)
         case Command.PRUNE:
@@ -157,6 +176,10 @@ def stages_of(request: Request) -> tuple[Stage, ...]:
 def _look(session: Session) -> None:
     if session.installed is not None:
         session.site.look(session)
+
+
+def _announce_check(session: Session) -> None:
+    session.notes.append(f"the cluster was not checked: a preview does not run {session.request.command}")
 
 
 def _remove(session: Session) -> None:

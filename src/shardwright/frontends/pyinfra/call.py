@@ -8,7 +8,7 @@ stages is not pyinfra's business, and the user's operations come wholly before o
 from __future__ import annotations
 
 import sys
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -48,6 +48,7 @@ class Call:
         environment: the loaded spec.
         members: pyinfra's hosts that the spec names, by their names in the spec.
         request: the verb and its options.
+        earlier: the calls for the same cluster that come before this one.
         callers: the hosts that have made the call, and their global arguments.
         outcome: the result of the run or of its preview; None before, and if no host of the cluster takes part.
         error: the error that has ended the run or its preview.
@@ -59,6 +60,7 @@ class Call:
     environment: Environment
     members: Mapping[str, Host]
     request: Request
+    earlier: Sequence[Call] = ()
     callers: dict[Host, Mapping[str, Any]] = field(default_factory=dict)
     outcome: Outcome | None = None
     error: ShardwrightError | None = None
@@ -180,6 +182,7 @@ class Call:
                 hosts=included if len(included) < len(self.members) and self.environment.spec.hosts else None,
                 left_out=SKIPPED if skipped else LIMITED,
                 unsettled=[name for name, host in self.members.items() if host in self._unsettled],
+                earlier=[call.request.command for call in self.earlier if call.outcome and call.outcome.changed],
                 progress=progress,
                 begun=self._watch,
             )

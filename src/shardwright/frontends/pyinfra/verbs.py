@@ -220,7 +220,11 @@ def _call(command: Command, spec: Spec, options: Mapping[str, object], arguments
             cluster_name = environment.spec.name
             known.made[host, command, cluster_name] += 1
             key = (command, cluster_name, known.made[host, command, cluster_name])
-            call = known.calls.setdefault(key, Call(state, line, environment, members, request))
+            if key not in known.calls:
+                _refuse_shared_backup(known, state, request, cluster_name)
+                earlier = [call for call in known.calls.values() if call.environment.spec.name == cluster_name]
+                known.calls[key] = Call(state, line, environment, members, request, earlier)
+            call = known.calls[key]
             if call.request != request or call.environment is not environment:
                 text = f"the spec or the options for {cluster_name} on {host.name} differ from those on other hosts"
                 raise PlanError("option-refused", text, hint="give this function the same values on all hosts")
@@ -260,6 +264,25 @@ def _request(command: Command, options: Mapping[str, object], state: State, line
     given = {**options, **data}
     given["allow"] = [*_listed(options.get("allow")), *_listed(data.get("allow"))]
     return parse_request(command, given)
+
+
+def _refuse_shared_backup(known: _Calls, state: State, request: Request, cluster_name: str) -> None:
+    """Refuse a ``--data from_backup`` that would put one cluster's keys into several.
+
+    Raises:
+        PlanError: ``option-refused``.
+    """
+    place = request.from_backup
+    if place is None or "from_backup" not in state.inventory.override_data:
+        return
+    from shardwright.backups.manifest import MANIFEST  # only restores need its imports
+
+    others = {call.environment.spec.name for call in known.calls.values() if call.request.from_backup == place}
+    if others - {cluster_name} and (place / MANIFEST).exists():
+        names = " and ".join(sorted({*others, cluster_name}))
+        text = f"from_backup is one backup, {place}, but it would be restored into {names}"
+        hint = "name the directory above it, where each cluster finds its own; or give from_backup to one call"
+        raise PlanError("option-refused", text, hint=hint)
 
 
 def _listed(value: object) -> list[object]:
