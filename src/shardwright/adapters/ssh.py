@@ -43,6 +43,8 @@ def keep_alive(transport: Transport) -> None:
     stream = transport.sock
     if isinstance(stream, Channel):  # through a jump host
         keep_alive(stream.get_transport())
+    elif isinstance(stream, paramiko.ProxyCommand):
+        _mend_pipes(stream)
     elif isinstance(stream, socket.socket):
         with suppress(OSError):  # closed, or not TCP
             stream.settimeout(WAKE_SECONDS)
@@ -51,6 +53,16 @@ def keep_alive(transport: Transport) -> None:
                 stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_PEER_SECONDS * 1000)
             elif platform.system() == "Darwin":
                 stream.setsockopt(socket.IPPROTO_TCP, TCP_RXT_CONNDROPTIME, DEAD_PEER_SECONDS)
+
+
+def _mend_pipes(proxy: paramiko.ProxyCommand) -> None:
+    """Correct the `ProxyCommand` of a login that pyinfra has made.
+
+    Under gevent, a full pipe takes only a part of a packet. paramiko reports all of it as sent, and sshd then ends the
+    connection with "Corrupted MAC on input". Its `close` fails if the command has ended.
+    """
+    assert proxy.process.stdin is not None
+    vars(proxy).update(send=proxy.process.stdin.write, close=proxy.process.terminate)
 
 
 def start(transport: Transport, command: str, seconds: float) -> Channel:
