@@ -133,11 +133,11 @@ class ObservationError(ShardwrightError):
 
 
 class ServersSilent(ObservationError):
-    """Some servers, or all, gave no view: `silent` of `asked`."""
+    """Some servers, or all, gave no view: `silent` of `asked`. `unreached` names those that sent nothing at all."""
 
-    def __init__(self, message: str, silent: int, asked: int, *, hint: str) -> None:
+    def __init__(self, message: str, silent: int, asked: int, *, hint: str, unreached: Iterable[str] = ()) -> None:
         super().__init__("nodes-silent", message, hint=hint)
-        self.silent, self.asked = silent, asked
+        self.silent, self.asked, self.unreached = silent, asked, frozenset(unreached)
 
 
 class PlanError(ShardwrightError):

@@ -83,7 +83,10 @@ def preview_places(session: Session) -> bool:
 def awaits_servers(session: Session, error: ShardwrightError) -> bool:
     """Whether the error only says that servers don't run which the previewed deploy would start."""
     assert session.preview is not None
-    return error.code in _NOT_STARTED and any(place.changes for place in session.preview.places)
+    places = session.preview.places
+    if isinstance(error, ServersSilent) and any(error.unreached.intersection(place.running) for place in places):
+        return False
+    return error.code in _NOT_STARTED and any(place.changes for place in places)
 
 
 def plan(session: Session, *, restarts: bool = True) -> PlanPreview:

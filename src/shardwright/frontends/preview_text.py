@@ -59,6 +59,8 @@ def _settled(seen: Preview) -> bool:
 def _is_first(seen: Preview) -> bool:
     """Whether the deployment does not exist yet: no server runs, or none has slots."""
     if seen.servers is None:
-        return not seen.silent and (seen.error is None or any(place.changes for place in seen.places))
+        if seen.silent or any(place.running for place in seen.places):
+            return False
+        return seen.error is None or any(place.changes for place in seen.places)
     shards = {placed.shard for placed in seen.placement.servers if placed.shard}
     return sum(isinstance(step, AddSlots) for step in seen.servers.made.steps) >= len(shards)

@@ -44,6 +44,7 @@ class PlaceForecast:
         refusals: errors that would keep a deploy from changing anything there.
         unseen: why the place could not be checked; None if it was.
         warnings: what to consider before the deploy.
+        running: names of the servers that run there already; empty if that is not known.
     """
 
     place: str
@@ -51,6 +52,7 @@ class PlaceForecast:
     refusals: tuple[ShardwrightError, ...] = ()
     unseen: ShardwrightError | None = None
     warnings: tuple[str, ...] = ()
+    running: tuple[str, ...] = ()
 
     @property
     def errors(self) -> tuple[ShardwrightError, ...]:

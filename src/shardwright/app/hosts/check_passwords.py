@@ -7,11 +7,14 @@ are written. If no file of a running server would change, no server is asked.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
 
-from shardwright.errors import ShardwrightError
+from shardwright.errors import ServersSilent, ShardwrightError
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
+from shardwright.model.wire import Silence
+from shardwright.modes.replication.silence_remedies import CUT_OFF, refusal_hint
 from shardwright.modes.security.control.password_rotation import OpenTransport, Rotation, refused
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
 from shardwright.platforms.hosts.changes.plan import Stage, changes
@@ -19,7 +22,10 @@ from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.ports import Transport
 from shardwright.spec.model import HostSpec, Security
+
+CONTACT_SECONDS = 10.0
 
 
 def servers_with_new_config(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
@@ -63,6 +69,23 @@ def password_refusals(
     finally:
         main.close()
     return (refused(refusing, security, f"{subject(host)}: "),) if refusing else ()
+
+
+def require_contact(running: Sequence[Seat], open_transport: Callable[[], Transport]) -> None:
+    """Refuse new files if no running server can be asked about them. Silence on one host alone may be a hung server.
+
+    Raises:
+        ServersSilent: servers run on several hosts, and this machine reaches none of them.
+    """
+    if len({seat.host for seat in running}) < 2:
+        return
+    with closing(open_transport()) as transport:
+        answers = transport.ask(dict.fromkeys(running, (("PING",),)), timeout=CONTACT_SECONDS).values()
+    silences = [answer for answer in answers if isinstance(answer, Silence) and answer.reason in CUT_OFF]
+    if len(silences) == len(running):
+        first, number = silences[0], len(running)
+        text = f"{number} servers run on their hosts, but none answers here; {first.seat} ({first.at}): {first.detail}"
+        raise ServersSilent(text, number, number, hint=refusal_hint(silences, number))
 
 
 def config_changes(visits: Iterable[HostInspection]) -> bool:

@@ -128,6 +128,9 @@ class HostSite:
     def inspect(self, session: Session) -> None:
         """See `Site.inspect`. If anything is to be changed, the hosts' warnings come before that."""
         self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
+        if check_passwords.config_changes(self.inspections):
+            running = check_passwords.running_seats(self.included, session.environment.servers)
+            check_passwords.require_contact(running, session.transport)
         if not self._warned and any(host.changes_wanted for host in self.included):
             self._warned = True
             for line in warning_lines(host.summary for host in self.included):
@@ -160,7 +163,8 @@ class HostSite:
             changes.insert(0, f"restart {', '.join(waiting)} with the new program at the end, one host at a time")
         warnings = [f"{text} [{code}]" for text, code in host.warnings.items()]
         warnings += [f"unless your earlier steps change that, the run stops: {e.message} [{e.code}]" for e in doubts]
-        return PlaceForecast(name, tuple(changes), tuple(refusals), warnings=tuple(warnings))
+        running = tuple(seat.name for seat in check_passwords.running_seats([host], session.environment.servers))
+        return PlaceForecast(name, tuple(changes), tuple(refusals), warnings=tuple(warnings), running=running)
 
     def rewriting(self, session: Session) -> tuple[Seat, ...]:
         """See `Site.rewriting`. An inventory may have lost a host, so its servers are always asked first."""

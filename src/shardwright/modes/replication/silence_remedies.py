@@ -12,6 +12,8 @@ from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.server.error_replies import lacks_right
 
+CUT_OFF = frozenset({"timed-out", "unreachable"})
+"""The reasons of silence behind a firewall that drops packets."""
 _FIREWALL = "if a firewall keeps this machine from the client ports, open them, or set  transport: ssh  in cluster.yml"
 _WAYS = {
     "unauthorised": "give the password that the servers have; to change it:  shardwright explain rotating",
@@ -44,10 +46,15 @@ def refusal_hint(silences: Sequence[Silence | None], asked: int) -> str:
     """The hint of a run that stops for these silences. If none of the `asked` servers is reached, suspect a firewall."""
     reasons = {silence.reason if silence else "" for silence in silences}
     everyone = len(silences) == asked
-    if everyone and reasons <= {"timed-out", "unreachable"}:
+    if everyone and reasons <= CUT_OFF:
         return f"check that the hosts are up; {_FIREWALL}"
     advice = f"bring them back: {remedies(silences)}"
     return f"{advice}; {_FIREWALL}" if everyone and reasons == {"refused"} else advice
+
+
+def unreached(silences: Iterable[Silence | None]) -> list[str]:
+    """The names of the servers that sent nothing at all."""
+    return [silence.seat.name for silence in silences if silence and silence.reason in {*CUT_OFF, "refused"}]
 
 
 def lacking_rights(silences: Mapping[Seat, Silence]) -> ObservationError | None:

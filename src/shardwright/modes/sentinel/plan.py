@@ -19,7 +19,7 @@ from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, 
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, Promote, StopMonitoring
-from shardwright.modes.replication.silence_remedies import refusal_hint
+from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
@@ -88,8 +88,9 @@ def refuse_silent(topology: Topology, state: State) -> None:
     if missing:
         lines = "\n".join(f"- {seat}: {state.silences[seat].detail}" for seat in missing)
         text = f"{len(missing)} of {len(everyone)} servers and Sentinels did not answer:\n{lines}"
-        hint = refusal_hint([state.silences[seat] for seat in missing], len(everyone))
-        raise ServersSilent(text, len(missing), len(everyone), hint=hint)
+        silences = [state.silences[seat] for seat in missing]
+        hint = refusal_hint(silences, len(everyone))
+        raise ServersSilent(text, len(missing), len(everyone), hint=hint, unreached=unreached(silences))
 
 
 def refuse_other_names(topology: Topology, state: State) -> None:

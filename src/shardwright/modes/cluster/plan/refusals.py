@@ -21,7 +21,7 @@ from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.silence_remedies import refusal_hint
+from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.server.limits import disk_hint
 
 
@@ -176,6 +176,7 @@ def _silent(topology: Topology, state: ClusterState) -> None:
         len(topology.nodes),
         hint=f"{first}{advice}; then run the same command again"
         + (f"; at least {few} of the primaries must come back (shardwright explain majority-lost)" if few else ""),
+        unreached=unreached(map(silences.get, missing)),
     )
 
 
