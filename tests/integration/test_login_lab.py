@@ -285,6 +285,17 @@ print(*HostShell(connections).change({host!r}, 'id -u; sh -c "echo \\\\$http_pro
     assert (result.returncode, result.stdout) == (0, "0 a 'b\n"), result.stderr
 
 
+def test_the_host_is_not_blamed_if_pyinfras_own_login_misreads_proxy_jump_none(site, tmp_path):
+    spec = "{'name': 'trial', 'engine': 'bundled', 'replicas': 0, 'spread': 'none', 'security': {'open': True}, "
+    spec += "'hosts': {'group': 'cache', 'instances': 3}}"
+    (tmp_path / "deploy.py").write_text(f"from shardwright.deploys import cluster\n\ncluster({spec})\n")
+    (tmp_path / "hosts.py").write_text(
+        f"web = ['@local']\ncache = (['prod-1'], {{'ssh_config_file': {site.config!r}}})\n"
+    )
+    result = run(PYINFRA, "-y", "hosts.py", "deploy.py", cwd=tmp_path)
+    assert (result.returncode, "fails on  ProxyJump none" in result.stderr) == (3, True), result.stderr
+
+
 def test_a_deploy_and_the_other_verbs_use_aliases_a_sudo_password_and_one_lock(site, tmp_path):
     rows = [f"  - {{name: h{n}, address: {h.address}, connect: prod-{n}}}" for n, h in enumerate(site.hosts, 1)]
     spec = [

@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -25,7 +26,7 @@ from shardwright.app.project import find_environment
 from shardwright.app.request import OPTIONS, Request
 from shardwright.app.run import FrontEnd, record_refusal
 from shardwright.app.run_options import check_names
-from shardwright.errors import Problem, ShardwrightError, SpecError, merged, unchanged
+from shardwright.errors import ObservationError, Problem, ShardwrightError, SpecError, merged, unchanged
 from shardwright.frontends.outcome_text import show_error
 from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, unsupported
 from shardwright.frontends.pyinfra.connections import PyinfraConnections, ssh_data
@@ -33,6 +34,7 @@ from shardwright.frontends.pyinfra.members import load_cluster
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.login_errors import failed_login
 from shardwright.spec.model import HostSpec
 
@@ -146,12 +148,26 @@ def login_errors(
         try:
             HostShell(connections).read(spec, "true", seconds=30)
         except ShardwrightError as error:
-            return error
+            return _misread_configuration(spec, error) or error
         return None
 
     never_connected = [spec for spec, host in hosts.items() if host not in state.activated_hosts]
     reasons = zip(never_connected, run_parallel(reason, never_connected), strict=True)
     return {spec: error for spec, error in reasons if error is not None}
+
+
+def _misread_configuration(host: HostSpec, error: ShardwrightError) -> ShardwrightError | None:
+    """The error for a name that only pyinfra's own login can't resolve, such as the `none` of ``ProxyJump none``."""
+    if "Could not resolve hostname" not in error.message:
+        return None
+    with closing(SshConnections()) as connections:
+        try:
+            HostShell(connections).read(host, "true", seconds=30)
+        except ShardwrightError:
+            return None
+    text = f"{error.message}; but ssh reaches the host, so pyinfra misreads the ssh configuration or has another name"
+    hint = "pyinfra fails on  ProxyJump none  so exclude the host from the other block instead: Host * !bastion"
+    return ObservationError(error.code, text, hint=hint)
 
 
 def reports_of(data: Mapping[str, object], options: Mapping[str, object]) -> Path:
