@@ -12,6 +12,15 @@ from tests.kit.pods import Pods, import_engine, pods_of
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
+NODES = "from shardwright.inventory import load_inventory\n\nglobals().update(load_inventory(__file__, nodes=True))\n"
+DEPLOY = """\
+from pyinfra.operations import server
+from shardwright.deploys import cluster
+
+server.shell("mkdir /run/node/disk")
+cluster()
+"""
+
 
 @pytest.fixture
 def lab(kubernetes: KubernetesCluster) -> KubernetesLab:
@@ -31,14 +40,20 @@ def deploy(pods: Pods) -> str:
     return said
 
 
+def deploy_with_pyinfra(pods):
+    """The user's own operation makes the disk's directory on each node, over the same connections."""
+    (pods.directory / "nodes.py").write_text(NODES)
+    (pods.directory / "deploy.py").write_text(DEPLOY)
+    code, said = pods.types("pyinfra -y nodes.py deploy.py")
+    assert (code, said.splitlines()[-1].startswith("proved")) == (0, True), said
+
+
 @pytest.mark.long
 def test_local_volumes_are_made_on_the_nodes_and_members_stay_apart(lab: KubernetesLab, tmp_path: Path) -> None:
     with pods_of(lab, tmp_path, import_engine(lab, tmp_path), "disks") as pods, ssh_to_nodes(lab, tmp_path) as ssh:
         bind_cluster_role(pods)
         pods.write(("name: cache", "name: disks"), ("1Gi}\n", f"1Gi, local: /run/node/disk}}\n{ssh.nodes()}"))
-        for node in lab.nodes:
-            (node.home / "disk").mkdir()
-        deploy(pods)
+        deploy_with_pyinfra(pods)
         assert (pods.whole(), "nothing was changed" in deploy(pods)) == (True, True)
         placed = json.loads(pods.kubectl("get", "pods", "--output=json"))["items"]
         nodes = {(pod["metadata"]["labels"]["shardwright/shard"], pod["spec"]["nodeName"]) for pod in placed}

@@ -297,6 +297,23 @@ def test_a_refused_argument_stops_the_users_operations_too(bare, argument, reaso
     assert not (bare.directory / "ran").exists()
 
 
+@pytest.mark.parametrize(
+    ("change", "hook"),
+    [
+        ("del OperationMeta._maybe_is_change", "detects changes"),
+        ("del click.get_current_context().params['serial']", "reads its command line"),
+        ("ctx_state.get().initialised = True", "starts its state"),
+    ],
+)
+def test_a_pyinfra_without_a_private_hook_is_refused_before_any_host_is_contacted(bare, change, hook):
+    imports = "import click\nfrom pyinfra.api.operation import OperationMeta\nfrom pyinfra.context import ctx_state\n"
+    (bare.directory / "other.py").write_text(f"{imports}{change}\nexec(open('inventory.py').read())\n")
+    result = pyinfra(bare, "deploy.py", inventory="other.py")
+    assert f"{hook} in a way that shardwright does not know" in result.err
+    assert "Connecting" not in result.err
+    assert (result.code, answering(bare)) == (1, [])
+
+
 def test_ignored_errors_are_shown_and_later_operations_see_them(running):
     script = (
         'cache = cluster(plan="missing.json", _ignore_errors=True)\nserver.shell("touch seen", _if=cache.did_error)\n'

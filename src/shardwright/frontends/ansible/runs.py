@@ -61,7 +61,7 @@ def carry_out(cluster: PlayCluster, verb: str, given: Mapping[str, Any], host: s
     limited = command is Command.RESTORE and play.variable(host, "ansible_limit") and cluster.is_in_inventory()
     hosts = None if command in _COPIES and not limited else [member.name for member in cluster.in_play()]
     if hosts == [] and cluster.environment.spec.hosts:
-        play.warn(f"no host of {cluster.environment.spec.name} is in this play, so nothing was done")
+        play.warn(f"no host of {cluster.environment.spec.name} is in this play, so it is skipped")
         return outside()
     if command in _COPIES:
         cluster.connections.sudo_as_in_spec()

@@ -25,7 +25,7 @@ from shardwright.app.run import FrontEnd, Outcome, record_refusal, run
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError, PlanError, ShardwrightError, merged
 from shardwright.frontends.outcome_text import show_error, show_outcome
-from shardwright.frontends.pyinfra.command_line import CommandLine, unsupported
+from shardwright.frontends.pyinfra.command_line import CommandLine
 from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.frontends.pyinfra.inventory import login_errors
 from shardwright.frontends.pyinfra.stack_modules import cache_modules_of_stack
@@ -103,8 +103,6 @@ class Call:
             _serial=False,
             _retries=0,
         )
-        if not hasattr(self._detected[host], "_maybe_is_change"):
-            raise unsupported("detects changes")
         self._operation = self._operation or host.op_hash_order[-1]
         if self._operation != host.op_hash_order[-1]:
             text = f"hosts call this function for {self.environment.spec.name} at different places of the script"
@@ -267,9 +265,7 @@ class Call:
         if self.outcome is not None:
             show_outcome(self.outcome, self.environment, stream)
         elif self.error is None:
-            logger.warning(
-                f"{self.environment.spec.name}: none of its hosts takes part, so nothing was done or checked"
-            )
+            logger.warning(f"{self.environment.spec.name}: skipped, because none of its hosts takes part")
         if self.error is not None:
             show_error(self.error, sys.stderr)
 

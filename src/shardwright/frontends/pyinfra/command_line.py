@@ -20,6 +20,7 @@ import gevent
 import pyinfra
 from pyinfra.api import Inventory
 from pyinfra.api.exceptions import PyinfraError
+from pyinfra.api.operation import OperationMeta
 
 from shardwright.app.run import interrupted
 from shardwright.app.session import Session
@@ -157,8 +158,10 @@ def command_line() -> CommandLine | None:
     """The running program `pyinfra`; None if pyinfra runs through its API.
 
     Raises:
-        PyinfraError: this version of pyinfra parses its command line differently.
+        PyinfraError: this version of pyinfra lacks one of the private hooks that shardwright uses.
     """
+    if not hasattr(OperationMeta, "_maybe_is_change"):
+        raise unsupported("detects changes")
     if not pyinfra.is_cli:
         return None
     context = click.get_current_context(silent=True) or next(_contexts_of_main_greenlet(), None)
