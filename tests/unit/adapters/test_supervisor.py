@@ -15,7 +15,7 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint.model import Instance
-from shardwright.platforms.hosts.bootstrap import CHANGE, COMMAND, script_input
+from shardwright.platforms.hosts.bootstrap import CHANGE, COMMAND, Root, root_input
 from shardwright.platforms.hosts.changes.restarts import last_line_script
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
@@ -134,7 +134,7 @@ def test_a_script_that_did_not_arrive_whole_is_not_run() -> None:
     host = HostSpec("h1", "127.0.0.1", (7000,), connect="@local")
     shell = HostShell(SshConnections())
     assert "done" in shell.change(host, "echo done", seconds=30).lines
-    text = script_input(CHANGE, "echo done\n", sudo=False)
+    text = root_input(CHANGE, Root(False), "echo done\n")
     cut = subprocess.run(["sh", "-c", COMMAND], input=text, capture_output=True, text=True)
     assert cut.stdout.splitlines()[-1] == "truncated"
     assert "done" not in cut.stdout.splitlines()

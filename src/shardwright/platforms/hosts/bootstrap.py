@@ -133,11 +133,6 @@ def root_input(boot: str, root: Root, script: str = "") -> str:
     return start + _exports(root) + script if script else start
 
 
-def script_input(boot: str, script: str, *, sudo: bool) -> str:
-    """`root_input` without a password or variables."""
-    return root_input(boot, Root(sudo), script)
-
-
 def upload_input(script: str, root: Root) -> str:
     """The start of the stdin for `COMMAND`. All that follows is the input of `script`."""
     return root_input(f"{AS_ROOT}as_root {COMMAND}", root) + _one_line(_exports(root) + script)
