@@ -283,7 +283,7 @@ def test_three_shards_are_restored_to_five_and_those_to_three(
     site: Site, folder: Path, other: Site, tmp_path: Path
 ) -> None:
     done = restored(other, folder)
-    assert done.exit_code == 0, done.output
+    assert (done.exit_code, "nothing was changed" in done.output) == (0, False), done.output
     assert_refused(restored(other, folder), "[restore-not-empty]")
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         three = Site(made, tmp_path, "three", replicas=0)
@@ -301,7 +301,7 @@ def test_one_shard_comes_back_and_newer_keys_stay(folder: Path, other: Site) -> 
             run("restore", str(other.directory), "--from", str(folder), "--shard", "x"), "[shard-not-in-backup]"
         )
         done = run("restore", str(other.directory), "--from", str(folder), "--shard", "shard-1")
-        assert done.exit_code == 0, done.output
+        assert (done.exit_code, "nothing was changed" in done.output) == (0, False), done.output
         assert clients.get(newer) == b"newer"
         lost = json.loads((folder / "manifest.json").read_text())["shards"][0]
         assert clients.dbsize(target_nodes="primaries") == lost["counts"]["keys"]

@@ -130,8 +130,10 @@ def _into_running(session: Session) -> None:
         return
     if request.shard:
         step = keys.restore_shard(session, source, request.shard, request.server)
+        session.admitted += (str(step),)
         text = f"restored {request.shard} of {source.backup.name}: {count(step.keys, 'key')}"
     else:
         done = keys.restore(session, source, request.server)
+        session.admitted += tuple(map(str, done.steps))
         text = f"restored {count(done.backup.keys, 'key')} of {done.backup.name} to {count(len(done.targets), 'shard')}"
     session.notes.append(f"{text} ({duration(time.monotonic() - began)})")
