@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import tarfile
 from pathlib import Path
@@ -109,7 +110,32 @@ def test_each_option_of_a_request_is_documented_for_module_and_role(verb: str, o
     assert set(options[VERBS[verb]]) - {"spec", "arguments"} == set(option_names(verb))
     specs = yaml.safe_load((ROOT / f"roles/{verb}/meta/argument_specs.yml").read_text())
     variables = {name for name in specs["argument_specs"]["main"]["options"] if name.startswith("shardwright_")}
-    assert variables == {f"shardwright_{name}" for name in option_names(verb)}
+    assert variables == {f"shardwright_{name}" for name in ("spec", *option_names(verb))}
+
+
+def test_each_variable_in_the_readme_of_a_role_is_accepted_as_its_parameter(place: Path) -> None:
+    """Ansible refuses a parameter that the argument spec lacks. With a tag that no task has, it runs only that check."""
+    values = {
+        "restart": True,
+        "rebalance_primaries": True,
+        "resume": True,
+        "apt_lock_wait": 1,
+        "keep": 1,
+        "kind": "kernel",
+    }
+    roles = []
+    for readme in sorted(ROOT.glob("roles/*/README.md")):
+        names = re.findall(rf"`((?:shardwright|cluster|{readme.parent.name})_\w+)`", readme.read_text())
+        given = {
+            n: next((v for end, v in values.items() if n.endswith(end)), "x")
+            for n in names
+            if not n.endswith("_result")
+        }
+        given.pop("shardwright_host", None)  # a variable of each host
+        assert "shardwright_spec" in given
+        roles.append({"role": f"shardwright.deploy.{readme.parent.name}", **given})
+    (place / "all.yml").write_text(json.dumps([{"hosts": "localhost", "gather_facts": False, "roles": roles}]))
+    assert f" ok={len(roles)} " in said(place, "ansible-playbook", "all.yml", "--tags", "none")
 
 
 def test_the_playbook_and_the_lookup_work_from_there(place: Path) -> None:

@@ -4,9 +4,11 @@ argument_specs:
     short_description: Back up a cluster
     description:
       - Copies a snapshot of every shard to the control machine. Clients can go on writing.
-      - The variable C(shardwright_spec) is the path of cluster.yml on the control machine, or a mapping with its fields.
     author: The shardwright authors
     options:
+      shardwright_spec:
+        description: Path of cluster.yml on the control machine, or a mapping with its fields.
+        type: raw
       shardwright_to:
         description: Directory of the backups. Default is C(backup.to) in cluster.yml.
         type: path

@@ -5,9 +5,11 @@ argument_specs:
     description:
       - Installs, configures and starts the servers on all hosts, forms or changes the cluster, and verifies it.
       - It harms neither data nor clients, unless you allow that hazard by name.
-      - The variable C(shardwright_spec) is the path of cluster.yml on the control machine, or a mapping with its fields.
     author: The shardwright authors
     options:
+      shardwright_spec:
+        description: Path of cluster.yml on the control machine, or a mapping with its fields.
+        type: raw
       shardwright_allow:
         description: Hazards that you allow, by name. The error message tells you the name.
         type: list
@@ -51,3 +53,26 @@ argument_specs:
       shardwright_out:
         description: In check mode, save the plan to this file.
         type: path
+      cluster_spec:
+        description: Older name of C(shardwright_spec).
+        type: raw
+      host_spec:
+        description: Older name of C(shardwright_spec).
+        type: raw
+      cluster_allow:
+        description: Older name of C(shardwright_allow).
+        type: list
+        elements: str
+      host_allow:
+        description: Older name of C(shardwright_allow).
+        type: list
+        elements: str
+      cluster_restart:
+        description: Older name of C(shardwright_restart).
+        type: bool
+      cluster_reports:
+        description: Older name of C(shardwright_reports).
+        type: path
+      host_apt_lock_wait:
+        description: Older name of C(shardwright_apt_lock_wait).
+        type: int

@@ -7,15 +7,23 @@ argument_specs:
       - Does not restart running servers. The role C(cluster) does that.
     author: The shardwright authors
     options:
-      host_spec:
-        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+      shardwright_spec:
+        description: Path of cluster.yml on the control machine, or a mapping with its fields.
         type: raw
-      host_apt_lock_wait:
-        description: Seconds to wait for another process that installs packages.
+      shardwright_apt_lock_wait:
+        description: Seconds to wait for another process that installs packages. Default is 120.
         type: int
-        default: 120
-      host_allow:
-        description: Hazards that you allow, by name, such as C(restores-identity).
+      shardwright_allow:
+        description: Hazards that you allow, by name. The error message tells you the name.
         type: list
         elements: str
-        default: "{{ cluster_allow | default([]) }}"
+      host_spec:
+        description: Older name of C(shardwright_spec).
+        type: raw
+      host_apt_lock_wait:
+        description: Older name of C(shardwright_apt_lock_wait).
+        type: int
+      host_allow:
+        description: Older name of C(shardwright_allow).
+        type: list
+        elements: str

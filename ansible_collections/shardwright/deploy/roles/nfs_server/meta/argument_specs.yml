@@ -7,19 +7,31 @@ argument_specs:
       - Never deletes a directory, and never changes one that exists.
     author: The shardwright authors
     options:
-      nfs_server_spec:
-        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+      shardwright_spec:
+        description: Path of cluster.yml on the control machine, or a mapping with its fields.
         type: raw
-      nfs_server_name:
+      shardwright_nfs_server_name:
         description: This machine, as C(server) names it in cluster.yml. The default is its address for ssh.
         type: str
-      nfs_server_kind:
-        description: The NFS server to install.
+      shardwright_nfs_server_kind:
+        description: The NFS server to install. Default is C(ganesha).
         type: str
         choices: [ganesha, kernel]
-        default: ganesha
-      nfs_server_backup_clients:
+      shardwright_nfs_server_backup_clients:
         description: IP addresses of other machines that may mount the exports for backups.
         type: list
         elements: str
-        default: []
+      nfs_server_spec:
+        description: Older name of C(shardwright_spec).
+        type: raw
+      nfs_server_name:
+        description: Older name of C(shardwright_nfs_server_name).
+        type: str
+      nfs_server_kind:
+        description: Older name of C(shardwright_nfs_server_kind).
+        type: str
+        choices: [ganesha, kernel]
+      nfs_server_backup_clients:
+        description: Older name of C(shardwright_nfs_server_backup_clients).
+        type: list
+        elements: str

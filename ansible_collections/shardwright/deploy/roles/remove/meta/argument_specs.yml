@@ -4,9 +4,11 @@ argument_specs:
     short_description: Remove a cluster
     description:
       - Stops the servers, and removes their services and configuration. The data stays, unless you confirm its deletion.
-      - The variable C(shardwright_spec) is the path of cluster.yml on the control machine, or a mapping with its fields.
     author: The shardwright authors
     options:
+      shardwright_spec:
+        description: Path of cluster.yml on the control machine, or a mapping with its fields.
+        type: raw
       shardwright_allow:
         description: Hazards that you allow, by name. The error message tells you the name.
         type: list

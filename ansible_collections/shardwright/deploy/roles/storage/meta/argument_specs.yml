@@ -7,6 +7,13 @@ argument_specs:
       - Does nothing if cluster.yml has no mounts.
     author: The shardwright authors
     options:
+      shardwright_spec:
+        description: Path of cluster.yml on the control machine, or a mapping with its fields.
+        type: raw
+      shardwright_allow:
+        description: Hazards that you allow, by name. The error message tells you the name.
+        type: list
+        elements: str
       storage_spec:
-        description: Path of cluster.yml on the control machine, or a mapping. Default is C(shardwright_spec).
+        description: Older name of C(shardwright_spec).
         type: raw
