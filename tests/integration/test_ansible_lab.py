@@ -277,7 +277,7 @@ class TestOneAfterTheOther:
         assert kept.code == 0, kept
         assert host.exec(pids).stdout.split() == before
         assert {settings_of(host, port)["tcp-backlog"] for port in PORTS} == {"511"}
-        explained(play("drift"), "drift-setting", "tcp-backlog")
+        explained(play("drift", "--check"), "drift-setting", "tcp-backlog")
 
         with watched_arguments("can4ry-") as seen:
             result = play("deploy", "-vvv")

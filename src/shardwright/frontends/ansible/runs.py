@@ -20,12 +20,14 @@ from shardwright.frontends.ansible.results import Result, outside
 from shardwright.frontends.outcome_text import show_outcome
 from shardwright.model.option_words import for_ansible
 from shardwright.model.progress import no_progress
+from shardwright.model.report import Severity
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.blueprint.model import File
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.state.host_findings import LeftOut
 from shardwright.report import terminal
+from shardwright.report.text import of_severity, verdict_line
 
 LEFT_OUT = LeftOut("this play", "run the whole site playbook, without --limit and --tags")
 _COPIES = (Command.BACKUP, Command.RESTORE)
@@ -51,7 +53,7 @@ def carry_out(cluster: PlayCluster, verb: str, given: Mapping[str, Any], host: s
     play, command = cluster.play, Command(verb)
     values = {name: given.get(name) for name in option_names(verb)}
     values |= {name: play.variable(host, f"shardwright_{name}") for name, value in values.items() if value is None}
-    dry = play.check
+    dry = play.check and command is not Command.DRIFT  # it changes nothing, and its dry run compares nothing
     for name, value in _flags(given.get("arguments") or (), verb):
         dry = dry or name == "dry"
         values[name] = [*(values["allow"] or ()), value] if name == "allow" else value
@@ -110,7 +112,7 @@ def result_of(cluster: PlayCluster, request: Request, outcome: Outcome) -> Resul
     """
     stream = io.StringIO()
     show_outcome(outcome, cluster.environment, stream, full=cluster.play.diff)
-    text = stream.getvalue().rstrip("\n")
+    text = for_ansible(stream.getvalue()).replace(" more (--full)", " more (--diff)").rstrip("\n")
     if text:
         cluster.play.say(text)
     if outcome.error is not None:
@@ -118,7 +120,17 @@ def result_of(cluster: PlayCluster, request: Request, outcome: Outcome) -> Resul
     result: Result = {"changed": outcome.changed, "rc": outcome.exit_code, "steps": [], "done": []}
     result |= {"stdout": "\n".join(outcome.notes), "stdout_lines": list(outcome.notes)}
     result |= _of_preview(outcome) | _of_record(outcome, request) | _of_proof(outcome)
-    return result | ({"failed": True, "msg": text, "exit_code": outcome.exit_code} if outcome.exit_code else {})
+    return result | _of_failure(outcome)
+
+
+def _of_failure(outcome: Outcome) -> Result:
+    """The verdict of a run that is not proved, with code and hint of its first error. The report is already printed."""
+    if outcome.record is None or not outcome.exit_code:
+        return {}
+    errors = of_severity(outcome.report, Severity.ERROR) if outcome.report is not None else ()
+    code, hint = (errors[0].code, errors[0].hint) if errors else (outcome.record.verdict.value, "")
+    message = verdict_line(outcome.report, outcome.record)
+    return {"failed": True, "msg": message, "code": code, "hint": hint, "exit_code": outcome.exit_code}
 
 
 def _of_preview(outcome: Outcome) -> Result:
