@@ -312,7 +312,8 @@ def own_project(project: Played, host: LabHost):
         "security": {"password": "{{ vaulted }}"},
     }
     (home / "group_vars/cache/spec.yml").write_text(json.dumps({"shardwright_spec": fields}))
-    (home / "group_vars/cache/vault.yml").write_text(json.dumps({"vaulted": CANARY, "ansible_become_password": SUDO}))
+    secrets = f"vaulted: !unsafe {json.dumps(CANARY)}\nansible_become_password: {SUDO}\n"  # CANARY has {{x}} in it
+    (home / "group_vars/cache/vault.yml").write_text(secrets)
     (home / "key").write_text("the key of the vault")
     vault = {"ANSIBLE_VAULT_PASSWORD_FILE": "own/key", "SHARDWRIGHT_PASSWORD": ""}
     assert project.ansible(str(BIN / "ansible-vault"), "encrypt", "own/group_vars/cache/vault.yml", **vault).code == 0
@@ -329,8 +330,9 @@ def own_project(project: Played, host: LabHost):
 
 
 def is_locked(host: LabHost, name: str) -> bool:
-    """As the kernel says. Trying the lock would take it for a moment."""
-    return f"/run/shardwright-{name}.lock" in host.exec("lslocks -rno PATH").stdout.split()
+    """As the kernel says. Trying the lock would take it for a moment, and lslocks misses one whose `flock` has exited."""
+    files = "grep -ls '^lock:.*FLOCK' /proc/[0-9]*/fdinfo/* | sed s/fdinfo/fd/ | xargs -r readlink"
+    return f"/run/shardwright-{name}.lock" in host.exec(files, check=False).stdout.split()
 
 
 def explained(result: AnsibleResult, code: str, *words: str) -> None:
