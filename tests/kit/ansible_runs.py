@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -9,7 +10,8 @@ from pathlib import Path
 
 from tests.kit.environments import ROOT, Environment, Result
 
-BIN = Path(sys.executable).parent
+BIN = Path(os.environ.get("SHARDWRIGHT_TEST_ANSIBLE") or Path(sys.executable).parent)
+"""Where Ansible's programs are. To test another version, name the `bin` of an environment with it and shardwright."""
 SITE = ROOT / "roles" / "site.yml"
 
 

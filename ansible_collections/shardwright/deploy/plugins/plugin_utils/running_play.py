@@ -119,6 +119,22 @@ class _Lazy(Mapping):
         return 0
 
 
+class _Connector(TaskExecutor):
+    """The part of Ansible's executor that sets up a connection. Its constructor differs between versions."""
+
+    _task = None  # since ansible-core 2.21 a property, which would give the running task instead of our copy
+
+    def __init__(self, task, context, plugins):
+        self._task, self._play_context, self._shared_loader_obj = task, context, plugins
+
+    def connect(self, variables, templar):
+        """A connection with the options and the become plugin that these variables of a host ask for."""
+        kind = templar.template(variables.get("ansible_connection")) or self._task.connection
+        self._connection = self._get_connection(variables, templar._engine, kind)
+        self._set_connection_options(variables, templar._engine)
+        return self._connection
+
+
 class RunningPlay(PlayVariables):
     """`Play`."""
 
@@ -216,10 +232,7 @@ class RunningPlay(PlayVariables):
         context.remote_addr = context.remote_addr or (entry.address if entry else host)
         context.no_log = True  # with -vvv, Ansible would print our output, which has hashes of files with passwords
         plugins = self._action._shared_loader_obj
-        executor = TaskExecutor(entry, task, variables, context, self._loader, plugins, None, self._manager)
-        kind = templar.template(variables.get("ansible_connection")) or task.connection
-        connection = executor._connection = executor._get_connection(variables, templar._engine, kind)
-        executor._set_connection_options(variables, templar._engine)
+        connection = _Connector(task, context, plugins).connect(variables, templar)
         if connection.transport == "local":
             connection.set_option("pipelining", True)  # else a become password takes the place of our stdin
         return type(self._action)(task, connection, context, self._loader, templar, plugins)
