@@ -39,6 +39,7 @@ HEARTBEAT_SECONDS = 5
 SILENCE_SECONDS = 60
 ANSWER_SECONDS = 30
 _TRIES = 5
+_LAST_BEAT_SECONDS = 3
 _NOISE = 1000
 """How many lines of a login shell's own output to skip."""
 _ANSWER = "lock\t"
@@ -87,7 +88,8 @@ class _Heartbeat:
         self._answered = time.monotonic()
         """Send time of the last answered heartbeat."""
         stream.settimeout(SILENCE_SECONDS)
-        threading.Thread(target=self._beat, name="lock", daemon=True).start()
+        self._thread = threading.Thread(target=self._beat, name="lock", daemon=True)
+        self._thread.start()
 
     def _beat(self) -> None:
         with suppress(OSError):
@@ -105,6 +107,8 @@ class _Heartbeat:
 
     def stop(self) -> None:
         self._over.set()
+        # A socket that is closed during a read stays open, and the reader may take bytes of the next one with its number.
+        self._thread.join(_LAST_BEAT_SECONDS)
         self._stream.close()
 
 
