@@ -55,8 +55,8 @@ class Reviewed:
         options = ("--reports", str(self.directory / "reports")) if words[0] == "apply" else ()
         return CliRunner().invoke(main, [*words, *options], env={"SHARDWRIGHT_PASSWORD": PASSWORD})
 
-    def plan(self) -> dict[str, Any]:
-        done = self.run("plan", str(self.directory), "--json", "--out", str(self.file))
+    def plan(self, *words: str) -> dict[str, Any]:
+        done = self.run("plan", str(self.directory), "--json", "--out", str(self.file), *words)
         assert done.exit_code == 0, done.output
         return dict(json.loads(done.stdout))
 
@@ -179,7 +179,8 @@ def test_a_reviewed_plan_still_needs_consent(tmp_path: Path) -> None:
         keep_slots(made, 2)
         found = Reviewed(made, tmp_path)
         found.wants(3)
-        assert [h["code"] for h in found.plan()["hazards"]] == ["resets-nonempty-node"]
+        assert found.run("plan", str(tmp_path)).exit_code == 4
+        assert [h["code"] for h in found.plan("--allow", "resets-nonempty-node")["hazards"]] == ["resets-nonempty-node"]
         found.refused("hazard-not-allowed", 4, "--allow resets-nonempty-node")
         done = found.run("apply", "--plan", str(found.file), "--allow", "resets-nonempty-node")
         assert done.exit_code == 0, done.output

@@ -160,7 +160,7 @@ def test_the_playbook_that_init_prints_is_in_the_wheel(me: Newcomer) -> None:
     (me.folder / "lib").mkdir()
     for package in ("ansible", "yaml", "packaging", "resolvelib"):
         (me.folder / "lib" / package).symlink_to(Path(import_module(package).__path__[0]))
-    ansible = 'export PYTHONPATH=$PWD/lib; ansible-playbook() { python -m ansible playbook "$@"; };'
+    ansible = 'export PYTHONPATH=$PWD/lib; ansible-playbook() { python -m ansible.cli.playbook "$@"; };'
     command = next_commands(me.types(f"{ansible} shardwright init here")[1])[-1].partition("#")[0]
     assert command.replace("here", "cache").strip() in (ROOT / "docs/ansible.md").read_text()
     spec = me.folder / "inventories/here/cluster.yml"

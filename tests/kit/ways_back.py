@@ -83,6 +83,11 @@ def file(name: str) -> dict[str, str]:
     return {"file": f"{name}.password"}
 
 
+def command(name: str) -> dict[str, list[str]]:
+    """The password `name` from a program."""
+    return {"command": ["printenv", f"PASSWORD_{name}"]}
+
+
 PASSWORDS = {
     name: f"password-{name.removesuffix('2')}-that-is-long-enough-for-all"
     for name in ("A2", *"ABCDE", *(f"SHOP_{letter}" for letter in "ABCDE"))
@@ -118,6 +123,7 @@ _SSH = (
     {"user": "ann", "port": 2222, "key": "a", "known_hosts": "a", "strict_host_key": False, "jump": "a.example"},
     {"user": "bob", "port": 2200, "key": "b", "known_hosts": "b", "sudo": False, "jump": "b.example"},
 )
+_LOGINS = tuple({"config": name, "sudo_password": source(name)} for source in (env, file, command) for name in "BC")
 _BACKUPS = (
     {"to": "/a", "schedule": "hourly", "at": "01:00", "keep": 3, "drill": "daily"}
     | {"options": ["--server", "/a"], "drill_options": ["--server", "/a"]},
@@ -127,6 +133,8 @@ _BACKUPS = (
 OF_THIS_MACHINE = {
     "ssh": values("ssh", *_SSH, good={"service_manager": "systemd"}),
     "ssh of a host": values("hosts.0.ssh", *_SSH, good={"service_manager": "systemd"}),
+    "sudo": values("ssh", *_LOGINS, good={"service_manager": "systemd"}),
+    "sudo of a host": values("hosts.0.ssh", *_LOGINS, good={"service_manager": "systemd"}),
     "connect": values("hosts.0.connect", "a.example", "b.example"),
     "transport": values("transport", "ssh", "direct"),
     "backup": values("backup", *_BACKUPS),
@@ -145,6 +153,8 @@ OF_PODS = {
         f"{name} of a user": values(f"users.shop.{name}", *_SECRETS, good=_CLOSED | _SHOP)
         for name in ("password", "previous", "retired")
     },
+    "password of sudo": values("ssh.sudo_password", *_SECRETS),
+    "password of sudo on a host": values("hosts.0.ssh.sudo_password", *_SECRETS),
     "password of the CA": values("tls.ca_password", *_SECRETS, good=_CLOSED),
     "certificate": values("tls.secret", "a", "b", good=_CLOSED),
     "image of exporters": values("exporter.image", "example/a:1", "example/b:1"),
@@ -186,6 +196,8 @@ _ROTATION = way(
     _passwords(password=(env, "B"), previous=(env, "A"), retired=(env, "D")),
     _passwords(password=(file, "B"), previous=(file, "A"), retired=(file, "D")),
     _passwords(password=(file, "C"), previous=(file, "B"), retired=(file, "E")),
+    _passwords(password=(command, "C"), previous=(command, "B"), retired=(command, "E")),
+    _passwords(password=(command, "B"), previous=(command, "C"), retired=(command, "D")),
     _passwords(password=(env, "C"), previous=(env, "B"), retired=(env, "E")),
     good=_SHOP,
     detour=(_passwords(previous=(env, "C"), retired=(env, "B")), _passwords(retired=(env, "C"))),
@@ -245,7 +257,7 @@ OF_A_CLUSTER = {
     ),
     "key of the CA": way(
         *({"tls.ca_key": f"/media/{place}/ca.key"} for place in ("one", "two")),
-        *({"tls.ca_password": source(name)} for source in (env, file) for name in "BC"),
+        *({"tls.ca_password": source(name)} for source in (env, file, command) for name in "BC"),
         good=_WITH_TLS,
         refused="tls-ca-key",
     ),
