@@ -142,6 +142,7 @@ def parse_known(reply: Reply) -> dict[Address, Known]:
             lost=not {*row.get("flags", "").split(",")} <= _ANSWERING,
             priority=number(row, "slave-priority"),
             read=number(row, "info-refresh"),
+            met=row.get("runid") != "",
         )
         for row in rows
     }

@@ -85,11 +85,13 @@ class Known:
         lost: whether the Sentinel gets no answer from it.
         priority: the priority of a replica. The available replica with the lowest value becomes the next primary.
         read: milliseconds since the Sentinel last read the INFO of a replica.
+        met: whether it has ever answered. Until then, the Sentinel has only heard of it from the primary.
     """
 
     lost: bool = False
     priority: int = 100
     read: int = 0
+    met: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,13 +39,13 @@ def vanished_servers(topology: Topology, state: State) -> list[Vanished]:
     for watch in state.watches.values():
         answers[watch.primary].append("s_down" not in watch.doubts)
         for address, replica in watch.replicas.items():
-            answers[address].append(not replica.lost)
+            answers[address] += [not replica.lost] if replica.lost or replica.met else []
     for view in state.servers.values() if not state.watches else ():
         if view.primary is not None:
             primaries.add(view.primary)
             answers[view.primary].append(view.primary_link_up)
     return [
-        Vanished(address, "primary" if address in primaries else "replica", not any(answered))
+        Vanished(address, "primary" if address in primaries else "replica", bool(answered) and not any(answered))
         for address, answered in sorted(answers.items())
         if address not in ours and address[1]  # a server that waits for its primary follows port 0
     ]
