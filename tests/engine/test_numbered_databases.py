@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 import redis
 from tests.kit.clusters import assert_proved, lab
-from tests.kit.slot_moves import ends, formed, leaving_tag, shifted
+from tests.kit.slot_moves import ends, formed, leaving_tag, shifted, slots_by_port
 
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.converge import converge
@@ -27,13 +29,78 @@ def test_the_price_of_a_move_counts_keys_in_all_databases(tmp_path: Path) -> Non
         (source, target), tag = ends(made), leaving_tag(made)
         for n in range(200):
             in_third(source).set(f"{{{tag}}}{n}", "x" * 100)
-        wanted = shifted(made)
-        cost = preview_plan(wanted, made.context()).price.total
+        moved = shifted(made)
+        cost = preview_plan(moved, made.context()).price.total
         assert cost.keys == 200
         assert cost.bytes is not None
         assert cost.bytes > 200 * 100
-        converge(wanted, made.context())
+        converge(moved, made.context())
         assert in_third(target).dbsize() == 200
+
+
+def contents(port):
+    """All keys of one server, with their databases and values."""
+    found = {}
+    for number in range(4):
+        with redis.Redis(port=port, db=number, decode_responses=True) as server:
+            server.readonly()
+            found |= {(number, key): server.get(key) for key in server.scan_iter(count=1000)}
+    return found
+
+
+def write(port, number, key, value):
+    """Write as a cluster client does."""
+    asking = False
+    while True:
+        with redis.Redis(port=port, db=number, single_connection_client=True) as server:
+            try:
+                if asking:
+                    server.execute_command("ASKING")
+                server.set(key, value)
+            except redis.exceptions.AskError as redirection:
+                port, asking = redirection.port, not isinstance(redirection, redis.exceptions.MovedError)
+            else:
+                return
+
+
+def test_replicas_keep_each_key_in_its_database_when_slots_move_under_writes(tmp_path):
+    with formed(tmp_path, 6, settings={"cluster-databases": "4"}) as made:
+        (_, target), leaving, before = ends(made), leaving_tag(made), slots_by_port(made)
+        staying = next(tag for tag in range(100) if slot_of(b"%d" % tag) in before[target])
+        written, moved = {}, threading.Event()
+
+        def write_both(name, databases):
+            """The target's own writes use only database 0, so it never has a reason to select one for its replicas."""
+            for database, tag in (*((number, leaving) for number in databases), (0, staying)):
+                key = f"{{{tag}}}{name}"
+                write(made.ports[0], database, key, f"in {database}")
+                written[database, key] = f"in {database}"
+
+        def keep_writing():
+            while not moved.wait(0.02):
+                write_both(f"during{len(written)}", (0, 3))
+
+        for n in range(130):
+            write_both(f"before{n}", (0, 2, 3))
+        made.topology = shifted(made)
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(keep_writing)
+            try:
+                made.converge()
+            finally:
+                moved.set()
+            writer.result()
+        write_both("after", ())
+        primaries = slots_by_port(made)
+        assert slot_of(str(leaving).encode()) in primaries[target] - before[target]
+        for port in primaries:
+            with redis.Redis(port=port, single_connection_client=True) as primary:
+                primary.function_flush()  # a write, which WAIT then waits for
+                assert primary.wait(1, 10_000) == 1
+        held = {port: contents(port) for port in made.ports}
+        assert {key: value for port in primaries for key, value in held[port].items()} == written
+        for n, port in enumerate(made.ports):
+            assert held[port] == held[made[n].info("replication").get("master_port", port)]
 
 
 def test_an_open_slot_is_finished_with_its_keys_in_all_databases(tmp_path: Path) -> None:

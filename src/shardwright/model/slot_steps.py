@@ -52,6 +52,7 @@ class MigrateSlots:
     """Move slots with their keys from `node` to `target`, while both serve clients.
 
     `atomic`: use the servers' atomic slot migration, which both nodes must support; otherwise migrate key by key.
+    `databases`: how many databases the target has. The keys of all these move.
     """
 
     node: Seat
@@ -60,6 +61,7 @@ class MigrateSlots:
     target_id: NodeId
     slots: SlotSet
     atomic: bool
+    databases: int = 1
 
     def __str__(self) -> str:
         return f"move {len(self.slots):,} slots ({self.slots}) from {self.node} to {self.target}"

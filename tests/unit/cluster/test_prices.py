@@ -79,7 +79,7 @@ def test_keys_that_the_target_has_no_database_for_are_a_hazard() -> None:
     nodes = {**state.nodes, source.seat: replace(source, view=replace(source.view, load=load))}
     (hazard,) = plan(fitted, replace(state, nodes=nodes)).hazards
     assert hazard.code == "databases-hold-keys"
-    assert "7 keys in databases other than 0" in hazard.message
+    assert "7 keys in databases that" in hazard.message
 
 
 def test_a_fresh_cluster_moves_and_copies_nothing() -> None:

@@ -31,11 +31,9 @@ class DatabaseTransport:
         """See `ports.Transport.ask`."""
         if not self._number:
             return self._transport.ask(requests, timeout=timeout)
-        there, back = ("SELECT", self._number), ("SELECT", 0)
-        answers = self._transport.ask(
-            {seat: (there, *batch, back) for seat, batch in requests.items() if batch}, timeout=timeout
-        )
-        return {seat: _within(answer) for seat, answer in answers.items()}
+        selecting = {seat: in_database(self._number, batch) for seat, batch in requests.items() if batch}
+        answers = self._transport.ask(selecting, timeout=timeout)
+        return {seat: without_select(answer) for seat, answer in answers.items()}
 
     def endpoint(self, seat: Seat) -> Endpoint:
         """See `ports.Addresses.endpoint`."""
@@ -46,8 +44,13 @@ class DatabaseTransport:
         self._transport.close()
 
 
-def _within(answer: Answer) -> Answer:
-    """The replies without those to `SELECT`.
+def in_database(number: int, batch: Sequence[Command]) -> Sequence[Command]:
+    """The commands that run `batch` in a database, and return to database 0."""
+    return (("SELECT", number), *batch, ("SELECT", 0))
+
+
+def without_select(answer: Answer) -> Answer:
+    """The answer to `in_database`, without the replies to `SELECT`.
 
     If `SELECT` failed, the other replies came from the wrong database, so each is replaced with that error.
     """

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
 
 from shardwright.model.wire import Command, Reply
+from shardwright.server.load import ServerLoad
 
 MEAN = 1000.0
 """Bytes of a key if the source does not report its average."""
@@ -31,12 +32,10 @@ class KeySizes:
         self._exact: dict[bytes, int] = {}
         self._asked: list[tuple[int, bytes]] = []
 
-    def learn_mean(self, info: Reply, keys: Reply) -> None:
-        """Set the average size from the replies to ``INFO memory`` and ``DBSIZE``."""
-        text = info.decode("utf-8", "replace") if isinstance(info, bytes) else ""
-        size = next((w.partition(":")[2] for w in text.split() if w.startswith("used_memory_dataset:")), "")
-        if isinstance(keys, int) and keys > 0 and size.isdigit():
-            self.mean = max(1.0, int(size) / keys)
+    def learn_mean(self, load: ServerLoad) -> None:
+        """Set the average size, if the source reports keys and their memory."""
+        if load.keys and load.dataset:
+            self.mean = max(1.0, load.dataset / load.keys)
 
     def sample(self, held: Names) -> list[Command]:
         """The commands that measure two keys of each slot."""

@@ -9,6 +9,8 @@ A server runs a whole pipeline of MIGRATEs without a break. So a pipeline carrie
 MIGRATE runs without REPLACE. If a key exists on both nodes with different values, its slot stays open and the key is
 reported (`migrate_errors`).
 
+If the servers have several databases, a window's keys move in one database after the other.
+
 The target becomes the owner of a slot first, with a newer epoch. So a run that is killed leaves no slot without an
 owner. It leaves at most one window of open slots for each source, and the next plan closes them.
 """
@@ -28,6 +30,7 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.modes.cluster.control.atomic_migration import migrate_atomically
 from shardwright.modes.cluster.control.batch_size import ASK_TIME, BatchSize
+from shardwright.modes.cluster.control.databases import in_database, without_select
 from shardwright.modes.cluster.control.key_sizes import KeySizes
 from shardwright.modes.cluster.control.migrate_errors import (
     ASK_TIMEOUT,
@@ -42,6 +45,8 @@ from shardwright.modes.cluster.control.migrate_errors import (
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
 from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
 from shardwright.ports import Addresses, Clock, Transport, Unordered
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import parse_fields, text_of
 
 WINDOW = 128
 """Maximum number of open slots for each source."""
@@ -49,7 +54,7 @@ LISTED = 125
 """Keys that one command lists of one slot. With a full window, that is 16,000 key names for each source."""
 TIMEOUT = 90.0
 """Seconds for one exchange."""
-_FACTS: tuple[Command, ...] = (("INFO", "memory"), ("DBSIZE",), ASK_TIMEOUT)
+_FACTS: tuple[Command, ...] = (("INFO", "memory", "keyspace"), ASK_TIMEOUT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +178,8 @@ class _Lane:
     _stuck: dict[int, str] = field(default_factory=dict)
     _patience: int = MIGRATE_MS
     _bytes: float = 0.0
+    _database: int = 0
+    _next_databases: list[int] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self._begin()
@@ -194,6 +201,12 @@ class _Lane:
 
     def next(self) -> dict[Seat, Sequence[Command]]:
         """The commands to send now, by node."""
+        requests = self._commands()
+        if self._database:
+            return {node: in_database(self._database, batch) for node, batch in requests.items()}
+        return requests
+
+    def _commands(self) -> dict[Seat, Sequence[Command]]:
         step = self.moves[0]
         if self._stage == "open":
             self._window = [*self._left.take(1 if step.target in self.without_slots else WINDOW)]
@@ -223,6 +236,8 @@ class _Lane:
 
     def take(self, answers: Sequence[Answer]) -> None:
         """Read the replies and go to the next stage. The first answer is from the source or the target."""
+        if self._database:
+            answers = [without_select(answer) for answer in answers]
         answer = answers[0]
         if self._stage == "give":
             self.without_slots.discard(self.moves[0].target)
@@ -243,8 +258,11 @@ class _Lane:
         elif self._stage == "mark":
             self._stage = "facts"
         elif self._stage == "facts":
-            self._sizes.learn_mean(answer[0], answer[1])
-            self._patience = retry_timeout(answer[2])
+            # The slots are marked, so no other database can get keys of them any more.
+            load = ServerLoad.of(parse_fields(text_of(answer[0])))
+            self._next_databases = [number for number in load.databases if 0 < number < self.moves[0].databases]
+            self._sizes.learn_mean(load)
+            self._patience = retry_timeout(answer[1])
             self._take_keys(answer[len(_FACTS) :])
         elif self._stage == "list":
             self._take_keys(answer)
@@ -270,7 +288,18 @@ class _Lane:
         listed = zip(self._window, replies, strict=False)
         names = {slot: [k for k in reply if isinstance(k, bytes)] for slot, reply in listed if isinstance(reply, list)}
         self._held = {slot: keys for slot, keys in names.items() if keys}
-        self._stage = "sizes" if self._held else "take"
+        if self._held:
+            self._stage = "sizes"
+        elif self._next_databases:
+            self._select(self._next_databases.pop(0))
+            self._stage = "list"
+        else:
+            self._select(0)
+            self._stage = "take"
+
+    def _select(self, database: int) -> None:
+        """Go on in this database. Keys that were equal on both nodes in another one say nothing about it."""
+        self._database, self._same = database, set()
 
     def _take_sizes(self, replies: Sequence[Reply]) -> None:
         self._sizes.learn(replies)
@@ -295,7 +324,8 @@ class _Lane:
             left -= self._sizes.total(part)
             limit = self._patience if careful else MIGRATE_MS
             again = part[0] in self._same
-            chosen.append(migrate_keys(part, *self._at, self.login, limit=limit, replace=again))
+            command = migrate_keys(part, *self._at, self.login, limit=limit, replace=again, database=self._database)
+            chosen.append(command)
             self._sent.append((slot, part))
             if careful:
                 break
@@ -359,6 +389,7 @@ class _Lane:
         self._left -= SlotSet.of(*self._window)
         self.moved += len(self._window)
         self._stage = "open"
+        self._select(0)
         if not self._left:
             if self._stuck:
                 self.failed[self.moves[0]] = Failure("; ".join([*self._stuck.values()][:3]), final=True)
@@ -371,7 +402,8 @@ class _Lane:
     def _advance(self) -> None:
         self.moves.pop(0)
         self._stage, self._held, self._sent = "open", {}, []
-        self._careful, self._same, self._stuck = set(), set(), {}
+        self._careful, self._stuck = set(), {}
+        self._select(0)
         self._begin()
 
     def _begin(self) -> None:

@@ -37,12 +37,14 @@ ALWAYS = (
     "cluster-blacklist-ttl",
     "cluster-require-full-coverage",
     "busy-reply-threshold",
+    "cluster-databases",
     "dir",
 )
 """Settings that are read even if `cluster.yml` does not name them.
 
-They show whether a target has memory for more slots, whether clients can connect, write and follow redirections, how
-long the servers refuse a forgotten node, whether a restore is unfinished, and whether their data directories exist.
+They show whether a target has memory and databases for more slots, whether clients can connect, write and follow
+redirections, how long the servers refuse a forgotten node, whether a restore is unfinished, and whether their data
+directories exist.
 """
 TIMEOUT = 5.0
 """Seconds that one node has for one look, including the connection."""

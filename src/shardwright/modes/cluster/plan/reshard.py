@@ -22,7 +22,7 @@ from shardwright.model.wording import count
 from shardwright.modes.cluster.plan.slot_moves import Move, plan_moves
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.server_features import supports
-from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.server.limits import memory_limit
 
@@ -88,9 +88,21 @@ def _worth_it(owned: Mapping[Seat, SlotSet], quotas: Mapping[Seat, int]) -> bool
 
 
 def _step(move: Move, state: ClusterState) -> MigrateSlots:
+    """Plan an atomic migration if both ends support it and have only database 0.
+
+    The target of an atomic migration passes the source's commands on to its replicas, `SELECT` included, between its own
+    writes. It does not note the change of the database, so its replicas apply later writes to the wrong one. Empty
+    databases count, too: a client may start to use one during the move.
+    """
     source, target = state.nodes[move[0]], state.nodes[move[1]]
-    atomic = all(supports(end.view, Capability.ATOMIC_SLOT_MIGRATION) for end in (source, target))
-    return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic)
+    supported = all(supports(end.view, Capability.ATOMIC_SLOT_MIGRATION) for end in (source, target))
+    atomic = supported and _databases(source) == 1 and _databases(target) == 1
+    return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, _databases(target))
+
+
+def _databases(node: NodeState) -> int:
+    number = node.view.settings.get("cluster-databases", "")
+    return int(number) if number.isdecimal() else 1
 
 
 def _hazards(found: Sequence[Move], topology: Topology) -> Iterator[Hazard]:
@@ -104,14 +116,12 @@ def _hazards(found: Sequence[Move], topology: Topology) -> Iterator[Hazard]:
 
 
 def _left_behind(steps: Sequence[MigrateSlots], state: ClusterState) -> Iterator[Hazard]:
-    """A hazard for keys in databases that the target does not have.
-
-    Servers with several databases in a cluster also support atomic moves, so only moves by key are checked.
-    """
+    """A hazard for keys in databases that the target does not have."""
     for step in steps:
-        load = state.nodes[step.node].view.load
-        if not step.atomic and (lost := sum(keys for number, keys in load.databases.items() if number)):
-            text = f"{step.node} has {count(lost, 'key')} in databases other than 0, and {step.target} has no other"
+        databases = state.nodes[step.node].view.load.databases
+        lost = sum(keys for number, keys in databases.items() if number >= step.databases)
+        if lost:
+            text = f"{step.node} has {count(lost, 'key')} in databases that {step.target} does not have"
             yield Hazard("databases-hold-keys", str(step.node), f"{text}: those of the moved slots would be deleted")
 
 
