@@ -72,6 +72,7 @@ class Request:
     group: str = ""
     copy_to: str = ""
     via: str = ""
+    deep: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +143,7 @@ OPTIONS: Mapping[str, Option] = {
     "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
     "signers": Option(_path, "FILE", "Refuse a backup that none of these ssh keys has signed."),
     "server": Option(_path, "FILE", "Server program on this machine that reads snapshots. Default: the bundled one."),
+    "deep": Option(read_switch, "", "Also compare every key of each replica with its primary."),
     "confirm_data": Option(_text, "NAME", "The cluster's name, to delete its data, too."),
     "keep": Option(_keep, "N", "How many backups, or unused versions of the engine, stay."),
     "drill": Option(_drill, "KIND", "What to break: process, host or zone. Default: process."),
@@ -163,7 +165,7 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
     Command.RESTORE: (*_SERVERS, "apt_lock_wait", "from_backup", "into", "shard", *_BACKUP_FILES),
     Command.APPLY: (*_SERVERS, "out"),
     Command.PLAN: ("allow", "restart", "rebalance_primaries", "primary", "out"),
-    Command.VERIFY: ("reports",),
+    Command.VERIFY: ("deep", "reports"),
     Command.STATUS: (),
     Command.DRIFT: ("reports",),
     Command.REMOVE: ("allow", "confirm_data", "reports"),

@@ -65,9 +65,9 @@ def form(
     return result_of(cluster, request, outcome) | {"changed": changed}
 
 
-def verify(cluster: PlayCluster, *, hosts: HostResults, reports: str = "reports") -> Result:
+def verify(cluster: PlayCluster, *, hosts: HostResults, reports: str = "reports", deep: bool = False) -> Result:
     """Verifies the cluster. Writes and deletes only canary keys. The arguments are those of `form`."""
-    request = Request(Command.VERIFY, restart=False, reports=Path(reports))
+    request = Request(Command.VERIFY, restart=False, deep=deep, reports=Path(reports))
     if cluster.environment.spec.kubernetes is not None:
         return run_request(cluster, request)
     with _session(cluster, hosts, request) as session:

@@ -130,7 +130,13 @@ def restore(
     return _call(Command.RESTORE, spec, locals(), arguments)
 
 
-def verify(spec: Spec = None, *, reports: PathLike | None = None, **arguments: Unpack[GlobalArguments]) -> Result:
+def verify(
+    spec: Spec = None,
+    *,
+    deep: bool | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
     """Prove the cluster again. Changes nothing but one test key in each shard."""
     return _call(Command.VERIFY, spec, locals(), arguments)
 

@@ -10,9 +10,10 @@ class ActionModule(Acting):
     """`shardwright.frontends.ansible.cluster.verify`."""
 
     OPTIONS = {
+        "deep": {"type": "bool", "default": False},
         "reports": {"type": "path", "default": "reports"},
         "results": {"type": "list", "elements": "str", "default": []},
     }
 
     def act(self, found, given):
-        return cluster.verify(found, hosts=self.of_hosts(given), reports=given["reports"])
+        return cluster.verify(found, hosts=self.of_hosts(given), reports=given["reports"], deep=given["deep"])

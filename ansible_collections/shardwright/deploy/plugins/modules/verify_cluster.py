@@ -12,6 +12,12 @@ author: The shardwright authors (@shardwright)
 description:
   - Run it once in a play. It asks every node whether all 16,384 slots are served, and fails if they are not.
   - It writes and deletes one test key in each shard, and changes nothing else.
+options:
+  deep:
+    description: Also compare every key of each replica with its primary.
+    type: bool
+    default: false
+    version_added: 0.3.0
 extends_documentation_fragment:
   - shardwright.deploy.action
   - shardwright.deploy.action.record

@@ -1,0 +1,257 @@
+"""`KeyComparison`: compares every key of a replica with its primary's, while clients write. Read-only.
+
+The two servers answer at different moments, so unequal answers are only a suspicion. To confirm it, the primary watches
+the key, the replica catches up and is read again, and the primary then says whether the key was written meanwhile. Two
+equal reads of the primary would not be enough: a lock is set and deleted again between them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Command, Reply, ReplyError, Silence
+from shardwright.modes.replication.control.key_digests import UNREADABLE, KeySummary, existence, piece, summaries
+from shardwright.ports import Clock, Transport
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import number, parse_fields, text_of
+
+BATCH = 200
+"""Keys or elements in one command."""
+STRING_PIECE = 256 * 1024
+TIMEOUT = 30.0
+"""Seconds for one exchange, and for the replica to catch up."""
+SECOND_LOOK = 0.5
+"""Seconds before a difference is confirmed again. Fields of hashes expire by each server's own clock."""
+_REPLICATION: Command = ("INFO", "replication")
+_OPTIONAL: tuple[Command, ...] = (("READONLY",), ("CLIENT", "NO-TOUCH", "ON"))
+"""Lets a cluster's replica answer, and keeps our reads out of the order of eviction. Not all servers have these."""
+
+
+class ComparisonError(Exception):
+    """The comparison can't go on. The text says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """A key that differs, and how, in words."""
+
+    database: int
+    key: bytes
+    how: str
+
+
+@dataclass
+class KeyComparison:
+    """The comparison of one replica. It leaves the transport's connections in any database.
+
+    Attributes:
+        total: keys that the primary had at the start.
+        read: keys of the primary that were read so far.
+        changing: keys that could not be judged, because clients wrote them meanwhile.
+        unreadable: keys that a server has, but does not serve.
+        modules: keys of modules. Only their types and TTLs were compared.
+    """
+
+    primary: Seat
+    replica: Seat
+    transport: Transport
+    clock: Clock
+    total: int = 0
+    read: int = 0
+    changing: int = 0
+    unreadable: int = 0
+    modules: int = 0
+    _database: int = 0
+    _prelude: dict[Seat, list[Command]] = field(default_factory=dict)
+
+    def differences(self, on_progress: Callable[[], None]) -> Iterator[Difference]:
+        """Yield the confirmed differences: first among the primary's keys, then keys that only the replica has.
+
+        Raises:
+            ComparisonError: a server did not answer, or the replica does not follow the primary any more.
+        """
+        seats = (self.primary, self.replica)
+        for seat, answer in self.transport.ask(dict.fromkeys(seats, _OPTIONAL), timeout=TIMEOUT).items():
+            if isinstance(answer, Silence):
+                raise ComparisonError(f"{seat}: {answer.detail}")
+            self._prelude[seat] = [
+                command for command, reply in zip(_OPTIONAL, answer, strict=True) if not isinstance(reply, ReplyError)
+            ]
+        self._catch_up()
+        loads = [ServerLoad.of(self._info(seat, ("INFO", "keyspace"))) for seat in seats]
+        self.total = loads[0].keys
+        for database in sorted({database for load in loads for database in load.databases}):
+            self._database = database
+            for keys in self._scan(self.primary, "SCAN"):
+                yield from self._compare(keys)
+                on_progress()
+            for keys in self._scan(self.replica, "SCAN"):
+                yield from self._find_extra(keys)
+                on_progress()
+        self._catch_up()
+
+    def _compare(self, keys: list[bytes]) -> Iterator[Difference]:
+        while keys:
+            lines = [*zip(keys, *(reply.split(b"\n") for reply in self._on_both(summaries(keys))), strict=False)]
+            for key, original, copy in lines:
+                if original == UNREADABLE:
+                    self.unreadable += 1
+                    continue
+                how = "" if original == copy else self._confirm_summary(key)
+                if not how and b" large" in original:
+                    how = self._compare_pieces(key, KeySummary.of(original))
+                self.modules += original.endswith(b" module")
+                if how:
+                    yield Difference(self._database, key, how)
+            self.read += len(lines)
+            keys = keys[len(lines) :]
+
+    def _find_extra(self, keys: list[bytes]) -> Iterator[Difference]:
+        while keys:
+            (reply,) = self._on(self.primary, existence(keys))
+            lines = _bytes(reply).split(b"\n")
+            for key, line in zip(keys, lines, strict=False):
+                self.unreadable += line == UNREADABLE
+                if line == b"0" and (how := self._confirm_summary(key)):
+                    yield Difference(self._database, key, how)
+            keys = keys[len(lines) :]
+
+    def _confirm_summary(self, key: bytes) -> str:
+        """How the key differs; empty if it does not, or if that can't be known."""
+        lines = self._confirm(key, summaries([key]))
+        if lines is None:
+            return ""
+        original, copy = map(KeySummary.of, lines)
+        if "none" in (original.kind, copy.kind):
+            if 0 <= max(original.expires, copy.expires) <= self._latest_time():
+                return ""  # it has expired by the clock of only one server
+            return "is missing" if copy.kind == "none" else "is only on the replica"
+        if original.kind != copy.kind:
+            return f"is a {copy.kind}, not a {original.kind}"
+        return "has another value" if original.expires == copy.expires else "has another TTL"
+
+    def _compare_pieces(self, key: bytes, summary: KeySummary) -> str:
+        """How a large key differs. Both servers have as many elements, so it is enough to look for the primary's."""
+        changing = self.changing
+        for command, original, copy in self._pieces(key, summary):
+            if original == copy:
+                continue
+            if self._confirm(key, command):
+                return "has another value"
+            if self.changing > changing:
+                break
+        return ""
+
+    def _pieces(self, key: bytes, summary: KeySummary) -> Iterator[tuple[Command, bytes, bytes]]:
+        """The command for each piece of a large key, with the replies of both servers."""
+        if summary.kind == "stream":
+            start = b"-"
+            for _ in range(0, summary.length, BATCH):
+                command = piece(key, "stream", start)
+                original, copy = self._on_both(command)
+                yield command, original, copy
+                last = original.rpartition(b" ")[2]
+                if last in (b"-", UNREADABLE):
+                    return
+                start = b"(" + last
+            return
+        selections: Iterator[Sequence[bytes | int]]
+        if summary.kind == "hash":
+            selections = (pairs[::2] for pairs in self._scan(self.primary, "HSCAN", key))
+        elif summary.kind == "set":
+            selections = self._scan(self.primary, "SSCAN", key)
+        else:
+            size = STRING_PIECE if summary.kind == "string" else BATCH
+            selections = ((first, first + size - 1) for first in range(0, summary.length, size))
+        for selection in selections:
+            command = piece(key, summary.kind, *selection)
+            yield command, *self._on_both(command)
+
+    def _confirm(self, key: bytes, command: Command) -> tuple[bytes, bytes] | None:
+        """The replies of primary and replica, if they differ twice while nobody writes the key."""
+        if self._unequal_replies(key, command) is None:
+            return None
+        self.clock.sleep(SECOND_LOOK)
+        return self._unequal_replies(key, command)
+
+    def _unequal_replies(self, key: bytes, command: Command) -> tuple[bytes, bytes] | None:
+        watching, before = self._on(self.primary, ("WATCH", key), command)
+        self._catch_up()
+        (copy,) = self._on(self.replica, command)
+        after, _, unchanged = self._on(self.primary, command, ("MULTI",), ("EXEC",))
+        if _bytes(before) == _bytes(copy):
+            return None
+        if UNREADABLE in (before, copy) and unchanged is not None:
+            self.unreadable += 1
+            return None
+        if isinstance(watching, ReplyError) or unchanged != [] or after != before:
+            self.changing += 1
+            return None
+        return _bytes(before), _bytes(copy)
+
+    def _catch_up(self) -> None:
+        """Wait until the replica has applied all that the primary has done so far."""
+        primary = self._info(self.primary, _REPLICATION)
+        end = self.clock.now() + TIMEOUT
+        while True:
+            replica = self._info(self.replica, _REPLICATION)
+            linked = replica.get("master_link_status") == "up" and primary.get("role") == "master"
+            if not linked or replica.get("master_replid") != primary.get("master_replid"):
+                raise ComparisonError("it does not follow that primary any more")
+            lag = number(primary, "master_repl_offset") - number(replica, "slave_repl_offset")
+            if lag <= 0:
+                return
+            if self.clock.now() > end:
+                raise ComparisonError(f"it is still {lag:,} bytes behind after {TIMEOUT:.0f} s")
+            self.clock.sleep(0.005)
+
+    def _latest_time(self) -> int:
+        """The time of the server whose clock is ahead, in milliseconds since 1970, rounded up."""
+        replies = (self._on(seat, ("TIME",))[0] for seat in (self.primary, self.replica))
+        return max(1000 * int(_bytes(reply[0] if isinstance(reply, list) else reply)) + 1000 for reply in replies)
+
+    def _scan(self, seat: Seat, *words: str | bytes) -> Iterator[list[bytes]]:
+        cursor = b"0"
+        while True:
+            (reply,) = self._on(seat, (*words, cursor, "COUNT", BATCH))
+            if isinstance(reply, ReplyError) and reply.message.startswith("WRONGTYPE"):
+                self.changing += 1
+                return
+            if not isinstance(reply, list) or not isinstance(reply[1], list):
+                raise ComparisonError(f"{seat}: {reply.message if isinstance(reply, ReplyError) else reply!r}")
+            if reply[1]:
+                yield [_bytes(name) for name in reply[1]]
+            cursor = _bytes(reply[0])
+            if cursor == b"0":
+                return
+
+    def _info(self, seat: Seat, command: Command) -> Mapping[str, str]:
+        return parse_fields(text_of(_bytes(self._on(seat, command)[0])))
+
+    def _on_both(self, command: Command) -> tuple[bytes, bytes]:
+        replies = self._ask({self.primary: [command], self.replica: [command]})
+        return _bytes(replies[self.primary][0]), _bytes(replies[self.replica][0])
+
+    def _on(self, seat: Seat, *commands: Command) -> Sequence[Reply]:
+        return self._ask({seat: commands})[seat]
+
+    def _ask(self, requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Sequence[Reply]]:
+        """Send commands to the current database. Each request sets up its connection, which may be a new one."""
+        select: Command = ("SELECT", self._database)
+        batches = {seat: (*self._prelude[seat], select, *commands) for seat, commands in requests.items()}
+        replies = {}
+        for seat, answer in self.transport.ask(batches, timeout=TIMEOUT).items():
+            if isinstance(answer, Silence):
+                raise ComparisonError(f"{seat}: {answer.detail}")
+            selected, *replies[seat] = answer[len(self._prelude[seat]) :]
+            if isinstance(selected, ReplyError):
+                raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
+        return dict(replies)
+
+
+def _bytes(reply: Reply) -> bytes:
+    if not isinstance(reply, bytes):
+        raise ComparisonError(f"a server says: {reply.message if isinstance(reply, ReplyError) else reply!r}")
+    return reply
