@@ -97,7 +97,7 @@ def test_a_cluster_from_an_ansible_inventory(lab, tmp_path):
 
 def test_sentinels_from_a_pyinfra_inventory(lab, tmp_path):
     first, *hosts = lab.fresh(4)
-    more = "mode: sentinel\nport: 6400\nsentinel: {down_after: 2}\n"
+    more = "mode: sentinel\nport: 6400\nsentinel: {down_after: 2}\nsettings: {repl-timeout: 25}\n"
     project = Project(tmp_path, "ha", "inventory.py", more)
     project.pyinfra(*reversed(hosts))
     project.succeeds("deploy")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import ForgetLost
@@ -11,6 +12,8 @@ from shardwright.modes.sentinel.state import Address, State, Watch
 
 LIMIT = 60.0
 """Seconds until a Sentinel has found all others again."""
+UNLINK_LIMIT = 75.0
+"""Seconds until a primary has dropped a silent replica: the default of ``repl-timeout``, and a margin."""
 
 
 def forget_phases(state: State) -> Iterator[Phase]:
@@ -31,6 +34,14 @@ def forget_phases(state: State) -> Iterator[Phase]:
 def forget_phase(sentinel: Seat) -> Phase:
     """Make one Sentinel forget all others, and wait until it has found those that take part."""
     return Phase("forget lost servers", (ForgetLost(sentinel),), Until.FORGOTTEN, LIMIT)
+
+
+def still_linked(state: State, lost: set[Address]) -> str:
+    """Which of the `lost` replicas a primary still lists; empty if none. A Sentinel would learn of it again there."""
+    for seat, view in state.servers.items():
+        if linked := sorted(view.links & lost):
+            return f"{seat} still lists the replica {', '.join(host_port(*at) for at in linked)}"
+    return ""
 
 
 def strangers(state: State, watch: Watch) -> set[Address]:

@@ -24,6 +24,8 @@ _GOOD = "min_slaves_good_slaves"
 """The field of INFO that counts replicas in sync; absent if the primary needs none to accept writes."""
 _WATCHED = re.compile(r"master\d+")
 """Fields of INFO with one primary that a Sentinel watches: ``name=cache,status=ok,address=...``."""
+_LINK = re.compile(r"ip=([^,]+),port=(\d+),state=")
+"""The start of a field of INFO with one replica."""
 _WELL = frozenset({"master", "slave", "sentinel"})
 """Flags that only name a role. All other flags mean trouble, or a failover."""
 _ANSWERING = _WELL | {"master_down", "promoted", "reconf_sent", "reconf_inprog", "reconf_done"}
@@ -86,6 +88,7 @@ def parse_server(at: Address, replies: Sequence[Reply]) -> ServerView:
         write_errors="errorstat_MISCONF" in info,
         unsaved=number(info, "rdb_changes_since_last_save"),
         saved=number(info, "rdb_last_save_time"),
+        links=frozenset((at[1], int(at[2])) for value in info.values() if (at := _LINK.match(value))),
     )
 
 

@@ -36,6 +36,7 @@ class ServerView:
         write_errors: since its start, it has refused writes because it could not write to its disk.
         unsaved: the number of writes since its last snapshot.
         saved: when it wrote that snapshot, or started; seconds since 1970.
+        links: the addresses of the replicas that it lists. One whose host has died stays until ``repl-timeout``.
         product, version, settings, run_id, pid, syncing, aof_enabled, failing, load: see `ObservedServer`.
     """
 
@@ -61,6 +62,7 @@ class ServerView:
     write_errors: bool = False
     unsaved: int = 0
     saved: int = 0
+    links: frozenset[Address] = frozenset()
 
     def contains(self, other: ServerView) -> bool:
         """Whether this server is known to have every write that `other` has."""

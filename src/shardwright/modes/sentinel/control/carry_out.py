@@ -24,6 +24,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.fail_over import hand_over
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
+from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
 from shardwright.modes.sentinel.phase_ends import awaited, unmet
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State, unlinked
@@ -70,6 +71,8 @@ class PhaseRunner:
         if linked and unlinked(before):  # the primary may need this replica to accept writes
             self._await_end(replace(phase, steps=()), before)
             return
+        if phase.until is Until.FORGOTTEN:
+            self._await_unlinked(phase, before)
         done = self.context.record.begin(phase)
         done.update(phase.steps)  # recorded before they are sent, so that an interrupted run reports them
         if restarts and self.context.supervisor is not None:
@@ -111,6 +114,21 @@ class PhaseRunner:
                 if isinstance(reply, ReplyError):
                     refused.setdefault(step, reply.message)
         return refused
+
+    def _await_unlinked(self, phase: Phase, state: State) -> None:
+        """Wait until the primary has dropped the replicas that a Sentinel is to forget."""
+        lost = {at for watch in state.watches.values() for at in strangers(state, watch)}
+        clock = self.context.clock
+        end = clock.now() + UNLINK_LIMIT
+        while detail := still_linked(state, lost):
+            if clock.now() > end:
+                self._tell(phase, Moment.FAILED, detail)
+                text = f"'{phase.name}' did not finish within {UNLINK_LIMIT:.0f} s: {detail}"
+                hint = "if that replica runs, stop it; a primary drops a silent one after repl-timeout. Then run again"
+                raise ApplyError("wait-timed-out", text, hint=hint)
+            self._tell(phase, Moment.WAITING, detail)
+            clock.sleep(0.5)
+            state = observe(self.topology, self.context.transport)
 
     def _await_end(self, phase: Phase, before: State) -> None:
         clock = self.context.clock
