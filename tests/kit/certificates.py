@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -24,6 +25,14 @@ def served_certificate(port: int, ca: Path, address: str = "127.0.0.1", name: st
     known = ["-verify_hostname", name] if name else ["-verify_ip", address]
     trust = ["-CAfile", ca, "-verify_return_error", *known]
     return openssl("x509", text=openssl("s_client", "-connect", f"{address}:{port}", *trust))
+
+
+def served_chain(port: int, ca: Path, name: str = "") -> list[str]:
+    """All certificates that the server on a port of this machine presents. They must be valid for `name` or 127.0.0.1."""
+    known = ["-verify_hostname", name] if name else ["-verify_ip", "127.0.0.1"]
+    trust = ["-CAfile", ca, "-verify_return_error", *known]
+    output = openssl("s_client", "-showcerts", "-connect", f"127.0.0.1:{port}", *trust)
+    return re.findall(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\n", output, re.DOTALL)
 
 
 class Authority:

@@ -244,8 +244,15 @@ class Session:
             return None
         from shardwright.modes.security.control.certificate_renewal import CertificateRenewal  # slow to import
 
+        platform = self.platform
         return CertificateRenewal(
-            certificates, self.tls.served, transport, RealClock(), self.platform.writes_files, tls=tls
+            certificates,
+            self.tls.served,
+            transport,
+            RealClock(),
+            platform.writes_files,
+            tls=tls,
+            guards=platform.try_guards,
         )
 
     def _tls_change(self, transport: Transport) -> TlsChange | None:

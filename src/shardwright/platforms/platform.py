@@ -53,6 +53,9 @@ class Platform(Protocol):
     def findings(self) -> Iterable[Finding]:
         """Findings about the places, for the report."""
 
+    def try_guards(self, seats: Collection[Seat]) -> Iterable[Finding]:
+        """Findings about guards that can't connect to these servers, which accept shardwright's connections with TLS."""
+
     def changes(self) -> Iterable[tuple[str, str]]:
         """(place, text) of each change made so far."""
 

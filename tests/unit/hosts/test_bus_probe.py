@@ -45,8 +45,9 @@ def test_the_script_tells_an_open_port_from_a_closed_one() -> None:
 def test_with_tls_both_sides_must_accept_each_other(tmp_path: Path) -> None:
     """The first peer is a good one, the second shows a foreign certificate, the third refuses ours."""
     ours, foreign = Authority(tmp_path), Authority(tmp_path, "foreign")
-    cert, key = ours.leaf("ours", "127.0.0.1")
-    (tmp_path / "server.pem").write_text(cert.read_text() + key.read_text())
+    between = Authority(tmp_path, "between", ours)
+    cert, key = between.leaf("ours", "127.0.0.1")
+    (tmp_path / "server.pem").write_text(cert.read_text() + between.cert.read_text() + key.read_text())
     peers = ((ours, ours), (foreign, ours), (ours, foreign))
     with block() as ports, ExitStack() as running:
         for port, (issuer, trusted) in zip(ports, peers, strict=False):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -67,7 +67,17 @@ def servers_platform(
         with hosts_platform(environment, lock=lock, restart=restart, say=say) as platform:
             yield replace(platform, told=told, limited=UNSEEN)
     else:
-        yield HostsPlatform(told=told, limited=UNSEEN)
+        guards = partial(_try_guards, environment) if checks_hosts else None
+        yield HostsPlatform(told=told, limited=UNSEEN, guards=guards)
+
+
+def _try_guards(environment: Environment, seats: Collection[Seat]) -> tuple[Finding, ...]:
+    """Log in to the hosts of these seats, and try their guards."""
+    from shardwright.platforms.hosts.control.host_shell import HostShell
+    from shardwright.platforms.hosts.control.try_guards import try_guards
+
+    with open_connections(environment.spec.hosts) as connections:
+        return try_guards(environment.spec, environment.addresses, HostShell(connections), seats)
 
 
 @contextmanager
@@ -197,6 +207,7 @@ def _platform(
     from shardwright.platforms.hosts.control.bus_prober import ShellProber
     from shardwright.platforms.hosts.control.host_shell import HostShell
     from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
+    from shardwright.platforms.hosts.control.try_guards import try_guards
 
     spec, shell = environment.spec, HostShell(connections)
 
@@ -209,4 +220,5 @@ def _platform(
         lock=ClusterLock(spec, connections) if lock else None,
         prober=ShellProber(spec.hosts, environment.addresses, shell, warn, HostPaths.trust_of(spec)),
         supervisor=HostsSupervisor(shell, looks, starts) if restart else None,
+        guards=partial(try_guards, spec, environment.addresses, shell),
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from typing import TYPE_CHECKING
 
 from shardwright.app.environment import Environment
@@ -37,6 +38,7 @@ from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
+from shardwright.platforms.hosts.control.try_guards import try_guards
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import preflight
@@ -107,6 +109,7 @@ class HostSite:
             notes=host_notes,
             compared=lambda: merged_drift(self.inspections),
             breaks=self._fault,
+            guards=partial(try_guards, spec, environment.addresses, self._shell),
         )
 
     def look(self, session: Session) -> None:

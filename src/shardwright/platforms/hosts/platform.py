@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 
 from shardwright.adapters.bounded_stream import Connect
@@ -38,6 +38,7 @@ class HostsPlatform:
         notes: makes the warnings about hosts for the record of the run: none, or `host_notes`.
         compared: returns the differences on the hosts; None if the run doesn't look for them.
         breaks: makes the fault with which a drill breaks hosts; None if this run can't break any.
+        guards: lets the guards connect to servers with TLS; None if this run does not log in to the hosts.
     """
 
     connect: Connect | None = None
@@ -50,6 +51,7 @@ class HostsPlatform:
     notes: Notes = _no_notes
     compared: Callable[[], HostDrift] | None = None
     breaks: Callable[[DrillTarget, float], Fault] | None = None
+    guards: Callable[[Collection[Seat]], Iterable[Finding]] | None = None
 
     @property
     def left_out(self) -> tuple[str, ...]:
@@ -68,6 +70,13 @@ class HostsPlatform:
     def findings(self) -> Iterable[Finding]:
         """See `Platform.findings`."""
         return host_findings(self.told(), self.limited)
+
+    def try_guards(self, seats: Collection[Seat]) -> Iterable[Finding]:
+        """See `Platform.try_guards`."""
+        if self.guards is None:
+            return ()
+        left_out = self.left_out
+        return self.guards([seat for seat in seats if seat.host not in left_out])
 
     def changes(self) -> Iterable[tuple[str, str]]:
         """See `Platform.changes`."""

@@ -49,6 +49,7 @@ class CertificateRenewal:
         clock: tells the time and waits.
         writes_files: whether the same run updates the servers' files. If not, no certificate is loaded.
         tls: the section `tls` of `cluster.yml`.
+        guards: lets the guards connect to servers, and returns findings about those that can't.
     """
 
     wanted: Certificates
@@ -57,6 +58,7 @@ class CertificateRenewal:
     clock: Clock
     writes_files: bool = True
     tls: Tls = field(kw_only=True)
+    guards: Callable[[Collection[Seat]], Iterable[Finding]] = field(default=lambda _: (), kw_only=True)
     done: list[Phase] = field(default_factory=list)
 
     def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
@@ -86,9 +88,14 @@ class CertificateRenewal:
             progress(ProgressEvent(Moment.FINISHED, phase.name))
 
     def findings(self, seats: Collection[Seat]) -> tuple[Finding, ...]:
-        """Findings about the certificates that the servers present to new connections, and about their TLS settings."""
+        """Findings about the certificates that servers present, their TLS settings, and the guards' connections."""
         addresses = {seat: self.transport.endpoint(seat).host for seat in seats}
-        return (*findings(self.wanted, self.served(seats), addresses, current_time()), *self._setting_findings(seats))
+        served = self.served(seats)
+        return (
+            *findings(self.wanted, served, addresses, current_time()),
+            *self._setting_findings(seats),
+            *self.guards(served.keys()),
+        )
 
     def _setting_findings(self, seats: Collection[Seat]) -> Iterable[Finding]:
         """Skips Sentinels, which have no `CONFIG`, and servers that other checks report as silent."""

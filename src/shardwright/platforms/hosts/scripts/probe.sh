@@ -14,7 +14,8 @@ try() {
     openssl) # not TLS 1.3: with that, the server refuses a certificate only after the handshake
       case $1 in *:*) place=[$1]:$2 ;; *) place=$1:$2 ;; esac
       heard=$(timeout "$limit" openssl s_client -no_tls1_3 -verify_return_error -verify_ip "$1" -connect "$place" \
-        -CAfile "$trust/ca.crt" -cert "$trust/server.pem" -key "$trust/server.pem" 2>&1 </dev/null) && return
+        -CAfile "$trust/ca.crt" -cert "$trust/server.pem" -cert_chain "$trust/server.pem" -key "$trust/server.pem" \
+        2>&1 </dev/null) && return
       code=$?
       printf '%s\n' "$heard" | grep -m 1 -e '^verify error' -e alert -e refused -e route -e 'wrong version' || echo 'no TLS'
       return $code

@@ -152,6 +152,10 @@ class KubernetesPlatform:
         """None: shardwright does not run probes inside pods."""
         return None
 
+    def try_guards(self, seats: Collection[Seat]) -> Iterable[Finding]:  # noqa: ARG002 - as in `Platform`
+        """None: the probes of each pod connect with the guard's client and certificate."""
+        return ()
+
     @property
     def supervisor(self) -> Supervisor | None:
         """See `Platform.supervisor`."""

@@ -1,0 +1,184 @@
+"""Certificates as CAs issue them, on real servers: deploy, second deploy, crash, handover and renewal.
+
+The program openssl makes the certificates. It and redis-py judge the result.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+from tests.kit.certificates import Authority, served_chain
+from tests.kit.environments import CANARY, Result
+from tests.kit.local_cluster import Local
+from tests.kit.ports import block
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
+LIMIT = 120.0
+"""Seconds for a failover: at times no Sentinel is elected at the first attempt."""
+
+
+@dataclass(frozen=True)
+class Shape:
+    """How a CA issues certificates, and for which deployment."""
+
+    sentinels: bool = False
+    intermediates: int = 1
+    auth_clients: str = "optional"
+    engine: str = "bundled"
+
+
+def long(name: str, shape: Shape) -> object:
+    return pytest.param(shape, id=name, marks=pytest.mark.long)
+
+
+SHAPES = [
+    pytest.param(Shape(), id="cluster, chain"),
+    long("Sentinels, chain", Shape(sentinels=True)),
+    long("cluster, two intermediates, client certificates", Shape(intermediates=2, auth_clients="yes")),
+    long("Sentinels, Redis, client certificates", Shape(sentinels=True, auth_clients="yes", engine="redis")),
+    long("cluster, no intermediate", Shape(intermediates=0)),
+]
+
+
+class Site(Local):
+    """Servers on this machine with certificates of one shape. The files in `issued` are as openssl wrote them."""
+
+    def __init__(self, directory: Path, first: int, shape: Shape) -> None:
+        self.shape = shape
+        super().__init__(directory, first)
+        self.ports = self.ports[:3] if shape.sentinels else self.ports
+        self.sentinels = [port + 20_000 for port in self.ports if shape.sentinels]
+        self.issued = directory / "issued"
+        self.issued.mkdir()
+        self.authorities = [Authority(self.issued)]
+        for number in range(shape.intermediates):
+            self.authorities.append(Authority(self.issued, f"intermediate-{number}", self.authorities[-1]))
+        self.root = self.authorities[0].cert
+        self.issue()
+        self.write(self.spec())
+
+    def spec(self, more: str = "") -> str:
+        files = 'ca: ca.crt, cert: "{host}.crt", key: "{host}.key"'
+        text = super().spec(f'tls: {{{files}, auth_clients: "{self.shape.auth_clients}"}}\n{more}')
+        text = text.replace("engine: bundled", f"engine: {self.shape.engine}")
+        if not self.shape.sentinels:
+            return text
+        mode = "mode: sentinel\nsentinel: {primary_name: cache, down_after: 2, failover_timeout: 5}\n"
+        return text.replace("shards: 3\nreplicas: 1\n", mode).replace("bus_offset: 10\n", "")
+
+    def issue(self) -> None:
+        """Get a new certificate and key."""
+        self.leaf, self.key = self.authorities[-1].leaf("here", "127.0.0.1")
+        self.save()
+
+    def chain(self) -> list[str]:
+        return [self.leaf.read_text(), *(ca.cert.read_text() for ca in self.authorities[:0:-1])]
+
+    def save(self) -> None:
+        """Write the files that cluster.yml names."""
+        (self.issued / "chain.crt").write_text("".join(self.chain()))
+        files = {"ca.crt": self.root.read_text(), "here.crt": "".join(self.chain()), "here.key": self.key.read_text()}
+        for name, text in files.items():
+            (self.directory / name).touch(0o600)
+            (self.directory / name).write_text(text)
+
+    def deploy(self) -> Result:
+        result = self.shardwright("deploy", ".")
+        assert (result.code, "proved: " in result.out) == (0, True), result
+        assert "[guard-" not in result.out
+        return result
+
+    def at(self, port: int) -> redis.Redis:
+        tls = {"ssl": True, "ssl_ca_certs": str(self.root)}
+        if self.shape.auth_clients == "yes":
+            tls |= {"ssl_certfile": str(self.issued / "chain.crt"), "ssl_keyfile": str(self.key)}
+        return redis.Redis("127.0.0.1", port, password=CANARY, socket_timeout=5, retry=Retry(NoBackoff(), 0), **tls)
+
+    def replication(self, port: int) -> dict[str, object]:
+        """Empty while the server closes connections, as it does when its role changes."""
+        try:
+            with self.at(port) as server:
+                return server.info("replication")
+        except redis.ConnectionError:
+            return {}
+
+    def await_primary_of(self, replica: int) -> int:
+        wait_for(lambda: self.replication(replica).get("master_link_status") == "up", "it replicates", limit=LIMIT)
+        return int(self.replication(replica)["master_port"])
+
+    def script(self, name: str, verb: str, port: int) -> str:
+        """Run `shardwright-service` or `shardwright-guard`, which must succeed. Returns what it printed."""
+        words = [self.base / f"prefix/{self.name}/shardwright-{name}", verb, str(port)]
+        done = subprocess.run(words, capture_output=True, text=True, timeout=LIMIT, check=False)
+        assert done.returncode == 0, done
+        return done.stdout + done.stderr
+
+    def assert_served(self) -> None:
+        """A client that trusts only the root accepts every server and Sentinel, and gets the current chain."""
+        chain = self.chain()
+        for port in (*self.ports, *self.sentinels):
+            assert served_chain(port, self.root)[: len(chain)] == chain
+
+
+@contextmanager
+def deployed(directory: Path, shape: Shape) -> Iterator[Site]:
+    with block(20) as ports:
+        site = Site(directory, ports[0], shape)
+        try:
+            site.deploy()
+            yield site
+        finally:
+            site.end()
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_deploy_crash_handover_and_renewal(tmp_path: Path, shape: Shape) -> None:
+    with deployed(tmp_path, shape) as site:
+        site.assert_served()
+        assert (again := site.deploy()).changed_nothing, again
+
+        first = site.ports[0]  # it has the slot of {06S}
+        with site.at(first).client() as server:
+            server.set("{06S}", "kept")
+            assert server.wait(1, 60_000) >= 1
+        pid = int(site.pids()[0])
+        os.kill(pid, signal.SIGKILL)
+        wait_for(lambda: not Path(f"/proc/{pid}/cwd").exists())
+        site.script("service", "start", first)
+        heir = site.await_primary_of(first)
+        assert site.at(heir).get("{06S}") == b"kept"
+
+        site.deploy()  # waits until all know the new roles
+        site.script("guard", "handover", heir)
+        assert site.replication(heir).get("role") != "master"
+        assert site.at(site.await_primary_of(heir)).get("{06S}") == b"kept"
+
+        pids = site.pids()
+        site.issue()
+        site.deploy()
+        site.assert_served()
+        assert site.pids() == pids
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("sentinels", [False, True])
+def test_a_guard_that_servers_refuse_is_not_proved(tmp_path: Path, sentinels: bool) -> None:
+    """The guard of 0.2.0 sent no intermediate certificates."""
+    with deployed(tmp_path, Shape(sentinels=sentinels)) as site:
+        guard, processes = site.base / f"prefix/{site.name}/shardwright-guard", site.servers()
+        guard.write_text(guard.read_text().replace('-cert_chain "$config_root/server.pem"', ""))
+        for result in (site.shardwright("verify", "."), site.run("verify")):
+            assert (result.code, "[guard-tls-refused]" in result.out) == (1, True), result
+        site.deploy()
+        assert site.servers() == processes
