@@ -17,7 +17,7 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.certificates import Authority, served_chain
+from tests.kit.certificates import SAVED, Authority, served_chain
 from tests.kit.environments import CANARY, Result
 from tests.kit.local_cluster import Local
 from tests.kit.ports import block
@@ -36,6 +36,7 @@ class Shape:
     intermediates: int = 1
     auth_clients: str = "optional"
     engine: str = "bundled"
+    saved: str = "openssl"
 
 
 def long(name: str, shape: Shape) -> object:
@@ -43,11 +44,11 @@ def long(name: str, shape: Shape) -> object:
 
 
 SHAPES = [
-    pytest.param(Shape(), id="cluster, chain"),
-    long("Sentinels, chain", Shape(sentinels=True)),
+    pytest.param(Shape(saved="CRLF"), id="cluster, chain, CRLF"),
+    long("Sentinels, chain, UTF-16", Shape(sentinels=True, saved="PowerShell")),
     long("cluster, two intermediates, client certificates", Shape(intermediates=2, auth_clients="yes")),
     long("Sentinels, Redis, client certificates", Shape(sentinels=True, auth_clients="yes", engine="redis")),
-    long("cluster, no intermediate", Shape(intermediates=0)),
+    long("cluster, no intermediate, exported", Shape(intermediates=0, saved="export")),
 ]
 
 
@@ -91,7 +92,7 @@ class Site(Local):
         files = {"ca.crt": self.root.read_text(), "here.crt": "".join(self.chain()), "here.key": self.key.read_text()}
         for name, text in files.items():
             (self.directory / name).touch(0o600)
-            (self.directory / name).write_text(text)
+            (self.directory / name).write_bytes(SAVED[self.shape.saved](text))
 
     def deploy(self) -> Result:
         result = self.shardwright("deploy", ".")
@@ -169,6 +170,19 @@ def test_deploy_crash_handover_and_renewal(tmp_path: Path, shape: Shape) -> None
         site.deploy()
         site.assert_served()
         assert site.pids() == pids
+
+
+@pytest.mark.long
+def test_files_that_an_earlier_release_copied_as_they_were_are_replaced_without_a_restart(tmp_path: Path) -> None:
+    with deployed(tmp_path, Shape(sentinels=True, saved="CRLF")) as site:
+        config, processes = site.base / f"config/{site.name}", site.servers()
+        for path in (*config.glob("ca*.crt"), config / "server.pem"):
+            path.write_bytes(SAVED["CRLF"](path.read_text()))
+        site.deploy()
+        assert b"\r" not in (config / "server.pem").read_bytes()
+        (config / "ca.crt").write_text(site.root.read_text()[:200])
+        site.deploy()
+        assert ((config / "ca.crt").read_text(), site.servers()) == (site.root.read_text(), processes)
 
 
 @pytest.mark.long

@@ -4,9 +4,23 @@ from __future__ import annotations
 
 import re
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 BOTH = "serverAuth,clientAuth"
+SAVED: dict[str, Callable[[str], bytes]] = {
+    "openssl": str.encode,
+    "CRLF": lambda text: text.replace("\n", "\r\n").encode(),
+    "CR": lambda text: text.replace("\n", "\r").encode(),
+    "Notepad": lambda text: text.replace("\n", "\r\n").replace("-----BEGIN", "\ufeff-----BEGIN").encode(),
+    "PowerShell": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+    "export": lambda text: text.replace("-----BEGIN", "Bag Attributes\n\tfriendlyName: Zürich|1\n-----BEGIN").encode(),
+    "indented": lambda text: "".join(f"    {line} \n\n" for line in text.splitlines()).encode(),
+    "no final newlines": lambda text: re.sub(r"(END [A-Z ]+-----)\n", r"\1", text).encode(),
+    "one line": lambda text: text.replace("\n", " ").encode(),
+    "JSON": lambda text: text.replace("\n", "\\n").encode(),
+}
+"""Ways in which editors and exports save PEM text."""
 
 
 def openssl(*words: object, text: str = "") -> str:

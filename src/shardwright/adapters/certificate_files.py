@@ -41,7 +41,9 @@ from shardwright.server.certificates import (
     new_ca,
     new_leaf,
     open_ca,
+    read_leaf,
 )
+from shardwright.server.pem import decode, public_part
 from shardwright.spec.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.regular_files import read_regular
@@ -115,23 +117,23 @@ def _stand_in(spec: ClusterSpec, tls: Tls) -> Certificates:
 
 def _given(spec: ClusterSpec, tls: Tls) -> Certificates:
     problems: list[Problem] = []
-    ca = _read(tls.ca, "tls.ca", problems)
+    saved_ca = _read(tls.ca, "tls.ca", problems)
+    ca = public_part(saved_ca)
     hosts = {host.name: _given_leaf(tls, host, ca, problems) for host in spec.hosts}
     if problems:
         raise SpecError(dict.fromkeys(problems))
-    first = spec.hosts[0].name
-    return Certificates(ca, tls.ca, hosts, (tls.cert.replace("{host}", first), tls.key.replace("{host}", first)))
+    return Certificates(ca, tls.ca, hosts, hosts[spec.hosts[0].name], saved_ca=saved_ca)
 
 
 def _given_leaf(tls: Tls, host: HostSpec, ca: str, problems: list[Problem]) -> Leaf:
     """Return the certificate of a host that the spec names. Adds its faults to `problems`."""
     known = len(problems)
     cert, key = (text.replace("{host}", host.name) for text in (tls.cert, tls.key))
-    leaf = Leaf(_read(cert, "tls.cert", problems), Secret(_read(key, "tls.key", problems, secret=True)))
-    if ca and len(problems) == known:
+    leaf = read_leaf(_read(cert, "tls.cert", problems), _read(key, "tls.key", problems, secret=True))
+    if not any(problem.path == "tls.ca" for problem in problems) and len(problems) == known:
         now = current_time()
         found = tuple(dict.fromkeys(fault for name in _known_as(host, tls) for fault in faults(ca, leaf, name, now)))
-        if not found and (refused := handshake_fault((cert, key), ca, host.address)):
+        if not found and (refused := handshake_fault(leaf, ca, host.address)):
             found = (
                 Fault("tls-handshake", refused, "one that OpenSSL accepts", f"openssl x509 -in {cert} -noout -text"),
             )
@@ -156,7 +158,7 @@ def _read(path: str, field: str, problems: list[Problem], *, secret: bool = Fals
     if secret and mode & 0o077:
         wanted = "a file that only its owner can read"
         problems.append(Problem("tls-key-mode", field, f"{path} has mode {mode:04o}", wanted, f"chmod 600 {path}"))
-    return raw.decode("utf-8", "replace")
+    return decode(raw)
 
 
 def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
@@ -253,7 +255,7 @@ class _OwnCa:
         if not self.certificate.exists():
             self._make(cluster)
         if self.password in (None, Secret(UNREAD)) or not self.key.exists():
-            return self.certificate.read_text("utf-8")
+            return self.certificate.read_text("utf-8-sig")
         if not is_encrypted(self._text()):
             hint = f"openssl pkey -aes256 -in {self.key} -out {self.key}.new && mv {self.key}.new {self.key}"
             raise self._error("a key that is not encrypted", hint)
@@ -309,7 +311,7 @@ def _trusted(directory: Path, ca: str) -> tuple[str, Path]:
     if not previous.exists():
         both.unlink(missing_ok=True)
         return ca, directory / "ca.crt"
-    trusted = f"{ca.rstrip()}\n{previous.read_text('utf-8')}"
+    trusted = f"{ca.rstrip()}\n{previous.read_text('utf-8-sig')}"
     _write(both, trusted, 0o644)
     return trusted, both
 
@@ -317,7 +319,7 @@ def _trusted(directory: Path, ca: str) -> tuple[str, Path]:
 def _leaf(directory: Path, ca: _OwnCa, trusted: str, name: str, names: tuple[str, ...]) -> Leaf:
     """Return the certificate in the directory, or a new one if that has a fault or expires soon."""
     path, now = directory / f"{name}.pem", current_time()
-    kept = _split(path.read_text("utf-8")) if path.exists() else None
+    kept = _split(path.read_text("utf-8-sig")) if path.exists() else None
     if kept is not None and any(faults(trusted, kept, one, now) for one in names):
         kept = None
     if kept is not None and (days_left(kept.certificate, now) > RENEW_DAYS or not ca.at_hand):

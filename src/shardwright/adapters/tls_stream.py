@@ -6,8 +6,10 @@ can send while another waits for an answer.
 
 from __future__ import annotations
 
+import os
 import socket
 import ssl
+import tempfile
 import time
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
@@ -18,7 +20,7 @@ from typing import Any, TypeVar, cast
 
 from shardwright.adapters.bounded_stream import Connect, Stream
 from shardwright.errors import ObservationError
-from shardwright.model.certificates import Certificates
+from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.ports import Addresses
@@ -160,7 +162,7 @@ class TlsConnector:
         self._addresses = addresses
         self._name = certificates.name
         self._context = _context(certificates)
-        self._context.load_verify_locations(cadata=certificates.ca)
+        self._context.load_verify_locations(cadata=_ascii(certificates.ca))
         self._unchecked = _context(certificates)
         self._unchecked.check_hostname = False
         self._unchecked.verify_mode = ssl.CERT_NONE
@@ -213,11 +215,11 @@ class TlsConnector:
             raise
 
 
-def handshake_fault(leaf: tuple[str, str], ca: str, address: str) -> str:
+def handshake_fault(leaf: Leaf, ca: str, address: str) -> str:
     """Return why OpenSSL refuses a connection between two servers with this certificate; empty if it accepts it.
 
     Args:
-        leaf: paths of the certificate and its key.
+        leaf: the certificate and its key.
         ca: certificates to trust, as PEM.
         address: the address that the certificate must have.
     """
@@ -225,8 +227,8 @@ def handshake_fault(leaf: tuple[str, str], ca: str, address: str) -> str:
     there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
     try:
         for context in contexts:
-            context.load_cert_chain(*leaf)
-            context.load_verify_locations(cadata=ca)
+            _load(context, leaf)
+            context.load_verify_locations(cadata=_ascii(ca))
             context.verify_mode = ssl.CERT_REQUIRED
         client = contexts[0].wrap_bio(back, there, server_hostname=address)
         server = contexts[1].wrap_bio(there, back, server_side=True)
@@ -247,8 +249,27 @@ def _context(certificates: Certificates) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= NO_CHECK_TIME
-    context.load_cert_chain(*certificates.client)
+    _load(context, certificates.client)
     return context
+
+
+def _load(context: ssl.SSLContext, leaf: Leaf | tuple[str, str]) -> None:
+    """Give a context its certificate and key. It only reads files; on Linux, that file is never on a disk."""
+    if not isinstance(leaf, Leaf):
+        context.load_cert_chain(*leaf)
+    elif hasattr(os, "memfd_create"):
+        with os.fdopen(os.memfd_create("certificate"), "wb", buffering=0) as memory:
+            memory.write(leaf.pem.encode())
+            context.load_cert_chain(f"/proc/self/fd/{memory.fileno()}")
+    else:
+        with tempfile.NamedTemporaryFile(buffering=0) as file:
+            file.write(leaf.pem.encode())
+            context.load_cert_chain(file.name)
+
+
+def _ascii(pem: str) -> str:
+    """Python refuses other characters even in comments between certificates."""
+    return pem.encode("ascii", "ignore").decode()
 
 
 def _words(error: ssl.SSLError) -> str:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from hashlib import sha256
 
 from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
@@ -34,17 +35,28 @@ class Certificates:
         ca: CA certificates that servers and clients trust, as PEM.
         ca_file: path of these certificates on the control machine.
         hosts: host name to the certificate and key of its servers; for pods, only `PODS`.
-        client: paths of the certificate and key that shardwright logs in with, on the control machine.
+        client: the certificate and key that shardwright logs in with, or their paths on the control machine.
         ca_key: path of the CA's private key, if shardwright made the CA for this cluster.
         domain: DNS domain of the pods' Services, such as ``redis.svc``; empty on hosts.
+        saved_ca: the text of `ca_file` as the user saved it; empty if that is `ca`.
     """
 
     ca: str
     ca_file: str
     hosts: Mapping[str, Leaf]
-    client: tuple[str, str]
+    client: Leaf | tuple[str, str]
     ca_key: str = ""
     domain: str = ""
+    saved_ca: str = field(default="", repr=False)
+
+    @property
+    def ca_name(self) -> str:
+        """The name of the file with `ca` in the configuration of servers on hosts.
+
+        It contains a hash, so that the settings of a running server show which CAs it has loaded. The hash is that of
+        the text as it was saved, as in earlier releases: another name would restart Sentinels.
+        """
+        return f"ca-{sha256((self.saved_ca or self.ca).encode()).hexdigest()[:8]}.crt"
 
     def leaf(self, seat: Seat) -> Leaf:
         """The certificate and key of the server on this seat."""

@@ -21,6 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from shardwright.model.certificates import Leaf
 from shardwright.model.secret import Secret
+from shardwright.server.pem import private_part, public_part
 
 CA_DAYS = 3650
 LEAF_DAYS = 365
@@ -140,6 +141,23 @@ def open_ca(certificate: str, key: Secret, password: Secret | None) -> Leaf:
     return _leaf(made, loaded)
 
 
+def read_leaf(certificates: str, key: str) -> Leaf:
+    """Return a certificate and its key in the form that servers need. `faults` reports texts that can't be read.
+
+    Some exports begin with the root, so the certificate of the key is moved to the front.
+    """
+    leaf = Leaf(public_part(certificates), Secret(private_part(key)))
+    try:
+        chain = x509.load_pem_x509_certificates(leaf.certificate.encode())
+    except ValueError:
+        return leaf
+    own = next((one for one in chain if not any(_key(one, leaf.key))), chain[0])
+    if own == chain[0]:
+        return leaf
+    ordered = (own, *(one for one in chain if one != own))
+    return Leaf("".join(one.public_bytes(serialization.Encoding.PEM).decode() for one in ordered), leaf.key)
+
+
 def faults(ca: str, leaf: Leaf, address: str, now: datetime) -> tuple[Fault, ...]:
     """Return what prevents a server that announces `address` from using this certificate; empty if nothing does."""
     try:
@@ -245,12 +263,11 @@ def _dates(chain: Sequence[x509.Certificate], now: datetime) -> Iterator[Fault]:
 
 
 def _chain(chain: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]) -> Iterator[Fault]:
-    """Each certificate must be issued by the next one, and the last by one that is trusted."""
-    last = chain[0]
-    for between in chain[1:]:
-        if not _issued(last, between):
-            break
-        last = between
+    """The first certificate must lead to a trusted one, through the others in any order."""
+    last, others = chain[0], [*chain[1:]]
+    while issuer := next((one for one in others if _issued(last, one)), None):
+        others.remove(issuer)
+        last = issuer
     if not any(_issued(last, root) or last == root for root in trusted):
         found = f"issued by {last.issuer.rfc4514_string() or 'nobody'}"
         names = " or ".join(root.subject.rfc4514_string() for root in trusted)

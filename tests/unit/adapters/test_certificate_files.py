@@ -6,10 +6,11 @@ import shutil
 import stat
 from dataclasses import replace
 from datetime import timedelta
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import Authority, openssl
+from tests.kit.certificates import SAVED, Authority, openssl
 from tests.kit.specs import lab
 
 from shardwright.adapters import certificate_files
@@ -134,6 +135,63 @@ def test_given_ones_are_read_and_every_mistake_is_named(tmp_path: Path) -> None:
     said = str(caught.value)
     for words in ("chmod 600", "h2.key", "(host h3)", "subjectAltName = IP:10.99.0.13"):
         assert words in said
+
+
+def one_host(directory: Path, cert: str = "{host}.crt", key: str = "{host}.key") -> ClusterSpec:
+    spec = given_in(directory, cert, key)
+    return replace(spec, hosts=spec.hosts[:1])
+
+
+def codes_of(spec: ClusterSpec) -> set[str]:
+    try:
+        certificates_of(spec)
+    except SpecError as error:
+        return {problem.code for problem in error.problems}
+    return set()
+
+
+@pytest.mark.parametrize("saved", SAVED)
+def test_servers_get_what_openssl_wrote_however_it_was_saved(tmp_path: Path, saved: str) -> None:
+    ca = Authority(tmp_path)
+    between = Authority(tmp_path, "between", ca)
+    cert, key = between.leaf("h1", lab().hosts[0].address)
+    texts = {ca.cert: ca.cert.read_text(), cert: cert.read_text() + between.cert.read_text(), key: key.read_text()}
+    for path, text in texts.items():
+        path.write_bytes(SAVED[saved](text))
+    found = certificates_of(one_host(tmp_path))
+    assert found is not None
+    assert (found.ca, found.hosts["h1"].pem) == (texts[ca.cert], texts[cert] + texts[key])
+    if saved != "PowerShell":  # the name that 0.2.0 wrote into the configuration
+        assert found.ca_name == f"ca-{sha256(ca.cert.read_bytes()).hexdigest()[:8]}.crt"
+
+
+def test_one_file_may_have_the_key_and_the_chain_in_any_order(tmp_path: Path) -> None:
+    ca = Authority(tmp_path)
+    upper = Authority(tmp_path, "upper", ca)
+    lower = Authority(tmp_path, "lower", upper)
+    cert, key = lower.leaf("h1", lab().hosts[0].address)
+    (tmp_path / "all.pem").touch(0o600)
+    (tmp_path / "all.pem").write_text(
+        "".join(path.read_text() for path in (key, ca.cert, upper.cert, lower.cert, cert))
+    )
+    wanted = ca.cert.read_text(), "".join(path.read_text() for path in (cert, ca.cert, upper.cert, lower.cert, key))
+    ca.cert.write_text(ca.cert.read_text() + ca.key.read_text())  # hosts must not get that key
+    found = certificates_of(one_host(tmp_path, "all.pem", "all.pem"))
+    assert found is not None
+    assert (found.ca, found.hosts["h1"].pem) == wanted
+
+
+def test_damaged_files_are_refused(tmp_path: Path) -> None:
+    ca = Authority(tmp_path)
+    cert, key = ca.leaf("h1", lab().hosts[0].address)
+    for path in (ca.cert, cert, key):
+        whole = path.read_bytes()
+        for damaged in (b"", whole[:-60], whole[:100] + whole[120:], b"\x30\x82\xff\x00" * 50):
+            path.write_bytes(damaged)
+            assert codes_of(one_host(tmp_path)) == {"tls-not-pem"}, (path, damaged)
+        path.write_bytes(whole)
+    key.write_text(openssl("ec", "-in", key, "-aes256", "-passout", "pass:secret"))
+    assert codes_of(one_host(tmp_path)) == {"tls-key-encrypted"}
 
 
 def test_openssl_has_the_last_word_on_given_ones(tmp_path: Path) -> None:

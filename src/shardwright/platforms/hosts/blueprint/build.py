@@ -114,7 +114,7 @@ def blueprint(
     site = replace(_site(spec, host, engine), sentinels=_sentinels(endpoints, processes))
     kernel = _kernel(spec) if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
-    trusted = site.paths.trusted(certificates.ca) if certificates is not None else ""
+    trusted = site.paths.trusted(certificates.ca_name) if certificates is not None else ""
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
     running = [
         _running(site, seat, at, process, trusted, peers) for seat, at in seats.items() for process in processes[seat]
@@ -221,7 +221,7 @@ def _certificate_files(site: Site, certificates: Certificates) -> Iterator[File]
     The certificate and its key are in one file, so that both are replaced at the same moment.
     """
     mode, owner = ("0640", "root") if site.user else ("0600", "")
-    for path in (site.paths.ca, site.paths.trusted(certificates.ca)):
+    for path in (site.paths.ca, site.paths.trusted(certificates.ca_name)):
         yield File(path, certificates.ca, owner, site.user, mode)
     yield File(site.paths.certificate, certificates.hosts[site.host.name].pem, owner, site.user, mode, secret=True)
 

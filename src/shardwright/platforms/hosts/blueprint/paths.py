@@ -6,7 +6,6 @@ Every path contains the cluster's name, so that several clusters can share a hos
 from __future__ import annotations
 
 from dataclasses import dataclass
-from hashlib import sha256
 from pathlib import PurePosixPath
 
 from shardwright.spec.model import ClusterSpec
@@ -60,13 +59,9 @@ class HostPaths:
         """The certificates of the CAs that the servers trust."""
         return str(self.config / "ca.crt")
 
-    def trusted(self, certificates: str) -> str:
-        """A copy of `ca` for the servers' configuration.
-
-        Its name contains a hash of `certificates`, so that the settings of a running server show which ones it has
-        loaded.
-        """
-        return str(self.config / f"ca-{sha256(certificates.encode()).hexdigest()[:8]}.crt")
+    def trusted(self, name: str) -> str:
+        """A copy of `ca` for the servers' configuration. `name` is `Certificates.ca_name`."""
+        return str(self.config / name)
 
     @property
     def certificate(self) -> str:

@@ -214,9 +214,13 @@ beside() { # <a configuration>: what the guard noted beside the configurations, 
   done
 }
 
-part_trust() { # whom the servers trust and what they show, without the key; lines end in |
+certificates_in() { # FILE: without keys and other text; lines end in |
+  sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$1" | tr -d '\r\t' | tr '\n' '|'
+}
+
+part_trust() { # whom the servers trust and what they show
   [ -s "$SW_CA" ] || return 0
-  say trust "$(tr '\n' '|' <"$SW_CA")" "$(sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "${SW_CA%/*}/server.pem" | tr '\n' '|')"
+  say trust "$(certificates_in "$SW_CA")" "$(certificates_in "${SW_CA%/*}/server.pem")"
 }
 
 part_instances() {

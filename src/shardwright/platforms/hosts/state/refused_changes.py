@@ -196,7 +196,10 @@ def _trust_each_other(had: tuple[str, str], files: Mapping[str, str], ca: str) -
         return True
     from shardwright.server.certificates import trusts  # slow to import, and rarely needed
 
-    return trusts(had[0], wanted[1]) and trusts(wanted[0], had[1])
+    try:
+        return trusts(had[0], wanted[1]) and trusts(wanted[0], had[1])
+    except ValueError:  # like a missing file, a damaged one says nothing about the servers; the deploy replaces it
+        return True
 
 
 def _clients_of(configuration: str) -> tuple[int, int]:
