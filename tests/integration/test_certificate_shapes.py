@@ -37,6 +37,8 @@ class Shape:
     auth_clients: str = "optional"
     engine: str = "bundled"
     saved: str = "openssl"
+    renewed: str = "leaf"
+    """What the CA renews: leaf, issuer or root."""
 
 
 def long(name: str, shape: Shape) -> object:
@@ -44,11 +46,11 @@ def long(name: str, shape: Shape) -> object:
 
 
 SHAPES = [
-    pytest.param(Shape(saved="CRLF"), id="cluster, chain, CRLF"),
-    long("Sentinels, chain, UTF-16", Shape(sentinels=True, saved="PowerShell")),
+    pytest.param(Shape(saved="CRLF", renewed="issuer"), id="cluster, chain, CRLF"),
+    long("Sentinels, chain, UTF-16", Shape(sentinels=True, saved="PowerShell", renewed="issuer")),
     long("cluster, two intermediates, client certificates", Shape(intermediates=2, auth_clients="yes")),
     long("Sentinels, Redis, client certificates", Shape(sentinels=True, auth_clients="yes", engine="redis")),
-    long("cluster, no intermediate, exported", Shape(intermediates=0, saved="export")),
+    long("cluster, no intermediate, exported", Shape(intermediates=0, saved="export", renewed="root")),
 ]
 
 
@@ -81,6 +83,13 @@ class Site(Local):
     def issue(self) -> None:
         """Get a new certificate and key."""
         self.leaf, self.key = self.authorities[-1].leaf("here", "127.0.0.1")
+        self.save()
+
+    def renew(self) -> None:
+        if self.shape.renewed == "leaf":
+            self.issue()
+            return
+        self.authorities[-1 if self.shape.renewed == "issuer" else 0].renew()
         self.save()
 
     def chain(self) -> list[str]:
@@ -166,10 +175,24 @@ def test_deploy_crash_handover_and_renewal(tmp_path: Path, shape: Shape) -> None
         assert site.at(site.await_primary_of(heir)).get("{06S}") == b"kept"
 
         pids = site.pids()
-        site.issue()
+        site.renew()
         site.deploy()
         site.assert_served()
         assert site.pids() == pids
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "shape", [Shape(renewed="root"), Shape(sentinels=True, renewed="issuer")], ids=["root", "issuer"]
+)
+def test_a_renewed_issuer_is_reported_until_it_is_loaded(tmp_path: Path, shape: Shape) -> None:
+    with deployed(tmp_path, shape) as site:
+        site.renew()
+        for verb, code in (("verify", 0), ("drift", 1)):
+            result = site.shardwright(verb, ".", "--json")
+            assert (result.code, '"tls-not-loaded"' in result.out) == (code, True), result
+        assert "[tls-not-loaded]" not in site.deploy().out
+        assert (result := site.shardwright("drift", ".")).code == 0, result
 
 
 @pytest.mark.long

@@ -56,11 +56,22 @@ class Authority:
     """
 
     def __init__(
-        self, directory: Path, name: str = "ca", issuer: Authority | None = None, *, marked: bool = True
+        self,
+        directory: Path,
+        name: str = "ca",
+        issuer: Authority | None = None,
+        *,
+        marked: bool = True,
+        days: int = 3650,
     ) -> None:
-        self.directory = directory
+        self.directory, self.issuer = directory, issuer
         lines = [f"basicConstraints=critical,CA:{str(marked).upper()}", "keyUsage=critical,keyCertSign"]
-        self.cert, self.key = _make(directory / name, lines, 3650, issuer)
+        self.cert, self.key = _make(directory / name, lines, days, issuer)
+
+    def renew(self, days: int = 3650) -> None:
+        """Replace the certificate by one with the same name and key. What the CA has issued stays valid."""
+        request = openssl("req", "-new", "-key", self.key, "-subj", f"/CN={self.cert.stem}")
+        _sign(self.cert.with_suffix(""), request, days, self.issuer)
 
     def leaf(self, name: str, address: str, *, usage: str = BOTH, days: int = 365) -> tuple[Path, Path]:
         """Make a certificate for an IP address or a host name. Returns the files of the certificate and its key."""
@@ -76,6 +87,11 @@ def _make(path: Path, extensions: list[str], days: int, issuer: Authority | None
     request = openssl("req", "-new", *words, "-keyout", key)
     key.chmod(0o600)
     options.write_text("\n".join(extensions))
+    _sign(path, request, days, issuer)
+    return cert, key
+
+
+def _sign(path: Path, request: str, days: int, issuer: Authority | None) -> None:
+    cert, key, options = (Path(f"{path}.{ending}") for ending in ("crt", "key", "extensions"))
     signer = ["-CA", issuer.cert, "-CAkey", issuer.key, "-CAcreateserial"] if issuer else ["-signkey", key]
     openssl("x509", "-req", "-days", days, "-extfile", options, "-out", cert, *signer, text=request)
-    return cert, key

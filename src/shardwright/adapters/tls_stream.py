@@ -67,9 +67,13 @@ class TlsStream:
         self._await(self._tls.do_handshake)
 
     @property
-    def certificate(self) -> str:
-        """The server's certificate, as PEM."""
-        return ssl.DER_cert_to_PEM_cert(self._tls.getpeercert(binary_form=True) or b"")
+    def chain(self) -> str:
+        """The certificates that the server sent, its own first, as PEM."""
+        tls: Any = self._tls
+        if hasattr(tls, "get_unverified_chain"):
+            return "".join(map(ssl.DER_cert_to_PEM_cert, tls.get_unverified_chain() or ()))
+        sent = tls._sslobj.get_unverified_chain()
+        return "".join(certificate.public_bytes() for certificate in sent or ())
 
     def settimeout(self, value: float | None) -> None:
         """See `Stream.settimeout`."""
@@ -182,7 +186,7 @@ class TlsConnector:
         return cast(socket.socket, self._encrypted(raw, seat, timeout, self._context))
 
     def served(self, seats: Collection[Seat]) -> dict[Seat, str]:
-        """Return the certificate that each server shows to a new connection, as PEM, even if it is not valid.
+        """Return the certificates that each server shows to a new connection, as PEM, even if they are not valid.
 
         Servers that show none are left out.
         """
@@ -199,7 +203,7 @@ class TlsConnector:
         except (OSError, ObservationError):
             return ""
         try:
-            return stream.certificate
+            return stream.chain
         finally:
             stream.close()
 

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from shardwright.model.drift import Drift
 from shardwright.model.plan import Phase, steps_of
 from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding
@@ -75,6 +76,10 @@ class RunContext:
     def encryption_findings(self, seats: Sequence[Seat]) -> tuple[Finding, ...]:
         """Findings about the servers' certificates, ports and encryption; none if `cluster.yml` has no TLS."""
         return self.certificates.findings(seats) if self.certificates is not None else ()
+
+    def encryption_drift(self, seats: Sequence[Seat]) -> tuple[Drift, ...]:
+        """The servers that have not loaded the certificates of `cluster.yml`; none if it has no TLS."""
+        return self.certificates.drift(seats) if self.certificates is not None else ()
 
     def change_encryption(self, seats: Sequence[Seat], reviewed: Collection[str] | None = None) -> None:
         """Make running servers load new certificates, and change their ports and encryption.

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
+from itertools import islice
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -33,6 +34,8 @@ SKEW = timedelta(hours=1)
 """How far the clock of a host may be behind the clock of the machine that makes certificates."""
 BOTH = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 """The members of a cluster are both servers and clients of each other."""
+
+Chain = Sequence[x509.Certificate]
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,24 +168,36 @@ def faults(ca: str, leaf: Leaf, address: str, now: datetime) -> tuple[Fault, ...
         chain = x509.load_pem_x509_certificates(leaf.certificate.encode())
     except ValueError as error:
         return (Fault("tls-not-pem", str(error)[:200], "certificates as PEM text", "openssl x509 -in FILE -noout"),)
-    return (*_key(chain[0], leaf.key), *_dates(chain, now), *_chain(chain, trusted), *_uses(chain[0], address))
+    return (*_key(chain[0], leaf.key), *_chain_faults(chain, trusted, address, now))
 
 
-def served_faults(ca: str, wanted: str, served: str, address: str, now: datetime) -> tuple[Fault, ...]:
-    """Return what is wrong with `served`, the certificate that a server at `address` shows.
+def served_faults(ca: str, served: str, address: str, now: datetime) -> tuple[Fault, ...]:
+    """Return what a client that trusts only `ca` finds wrong with `served`, the chain of a server at `address`."""
+    return _chain_faults(_load(served), _load(ca), address, now)
 
-    `served` has no intermediate certificates. They come from `wanted`, the certificate that the server should show.
+
+def is_served(wanted: str, served: str) -> bool:
+    """Return whether a server that sends the chain `served` has loaded the chain `wanted`.
+
+    If its file has no intermediate certificates, a server adds those of its CAs. They are not compared.
     """
-    trusted = x509.load_pem_x509_certificates(ca.encode())
-    between = x509.load_pem_x509_certificates(wanted.encode())[1:]
-    made = x509.load_pem_x509_certificate(served.encode())
-    return (*_dates([made], now), *_chain([made], [*trusted, *between]), *_uses(made, address))
+    ours, theirs = _load(wanted), _load(served)
+    return ours[0] == theirs[0] and (len({*ours}) == 1 or {*ours} == {*theirs})
+
+
+def first_expiry(ca: str, served: str, now: datetime) -> tuple[float, str]:
+    """Return the days until a chain or its CA expires, and the name of the issuer that expires first.
+
+    The name is empty if the server's own certificate expires first.
+    """
+    needed = _needed(_load(served), _load(ca), now)
+    first = min(needed, key=lambda one: one.not_valid_after_utc)
+    return (first.not_valid_after_utc - now) / timedelta(days=1), "" if first == needed[0] else _name(first)
 
 
 def trusts(ca: str, certificate: str) -> bool:
     """Return whether a CA in `ca` issued `certificate`. Its intermediate certificates follow in the same PEM text."""
-    trusted, chain = (x509.load_pem_x509_certificates(text.encode()) for text in (ca, certificate))
-    return not any(_chain(chain, trusted))
+    return not any(_trust(_load(certificate), _load(ca)))
 
 
 def days_left(certificate: str, now: datetime) -> float:
@@ -251,26 +266,65 @@ def _key(certificate: x509.Certificate, secret: Secret) -> Iterator[Fault]:
         yield Fault("tls-key-mismatch", "the key of another certificate", "the key of this one", hint)
 
 
-def _dates(chain: Sequence[x509.Certificate], now: datetime) -> Iterator[Fault]:
+def _load(pem: str) -> list[x509.Certificate]:
+    return x509.load_pem_x509_certificates(pem.encode())
+
+
+def _name(certificate: x509.Certificate) -> str:
+    return certificate.subject.rfc4514_string()
+
+
+def _chain_faults(chain: Chain, trusted: Chain, address: str, now: datetime) -> tuple[Fault, ...]:
+    dates = islice(_dates(_needed(chain, trusted, now), now), 1)
+    return (*dates, *_trust(chain, trusted), *_uses(chain[0], address))
+
+
+def _dates(chain: Chain, now: datetime) -> Iterator[Fault]:
     for one in chain:
         begins, ends = one.not_valid_before_utc, one.not_valid_after_utc
         today = f"a certificate that is valid now, {now:%Y-%m-%d %H:%M} UTC"
+        valid = "valid" if one == chain[0] else f"its issuer {_name(one)} is valid"
         if now >= ends:
-            yield Fault("tls-expired", f"valid until {ends:%Y-%m-%d %H:%M} UTC", today, "renew it, then deploy")
+            yield Fault("tls-expired", f"{valid} until {ends:%Y-%m-%d %H:%M} UTC", today, "renew it, then deploy")
         elif now < begins:
             hint = "wait, or see whether the clock of this machine is right: date -u"
-            yield Fault("tls-not-yet-valid", f"valid from {begins:%Y-%m-%d %H:%M} UTC", today, hint)
+            yield Fault("tls-not-yet-valid", f"{valid} from {begins:%Y-%m-%d %H:%M} UTC", today, hint)
 
 
-def _chain(chain: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]) -> Iterator[Fault]:
+def _needed(chain: Chain, trusted: Chain, now: datetime) -> list[x509.Certificate]:
+    """The certificates that must be valid: the first of `chain`, its way to a root, and all intermediate ones.
+
+    Clients take roots from their own files, so a root in `chain` does not count. Nor does an unused one in `trusted`.
+    """
+    intermediates = (one for one in chain if one.subject != one.issuer)
+    return [*dict.fromkeys((*_path(chain, trusted, now), *intermediates))]
+
+
+def _path(chain: Chain, trusted: Chain, now: datetime | None = None) -> list[x509.Certificate]:
+    """The first certificate of `chain` and its issuers, as far as they are known.
+
+    Like OpenSSL, it prefers trusted issuers. Of two copies of a renewed one, it takes the one that is valid longer.
+    """
+
+    def rank(issuer: x509.Certificate) -> tuple[bool, bool, datetime]:
+        begun = now is None or issuer.not_valid_before_utc <= now
+        return issuer in trusted, begun, issuer.not_valid_after_utc
+
+    path = [chain[0]]
+    while not _issued(path[-1], path[-1]):
+        issuers = [one for one in (*trusted, *chain) if one not in path and _issued(path[-1], one)]
+        if not issuers:
+            break
+        path.append(max(issuers, key=rank))
+    return path
+
+
+def _trust(chain: Chain, trusted: Chain) -> Iterator[Fault]:
     """The first certificate must lead to a trusted one, through the others in any order."""
-    last, others = chain[0], [*chain[1:]]
-    while issuer := next((one for one in others if _issued(last, one)), None):
-        others.remove(issuer)
-        last = issuer
-    if not any(_issued(last, root) or last == root for root in trusted):
-        found = f"issued by {last.issuer.rfc4514_string() or 'nobody'}"
-        names = " or ".join(root.subject.rfc4514_string() for root in trusted)
+    path = _path(chain, trusted)
+    if not any(one in trusted for one in path):
+        found = f"issued by {path[-1].issuer.rfc4514_string() or 'nobody'}"
+        names = " or ".join(map(_name, trusted))
         hint = "name the CA that issued it in tls.ca; intermediate certificates belong into the file of the certificate"
         yield Fault("tls-wrong-ca", found, f"issued by {names}", hint)
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
+from tests.kit.certificates import Authority
 
-from shardwright.model.certificates import Certificates
+from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
+from shardwright.model.secret import Secret
 from shardwright.modes.security.served_certificates import findings, load_phases, outdated
 from shardwright.server.certificates import current_time, new_ca, new_leaf
 
@@ -49,6 +52,33 @@ def test_other_certificates_are_told_from_those_of_another_ca() -> None:
     found = {finding.subject: finding for finding in findings(WANTED, served, AT, NOW)}
     assert {name: f.code for name, f in found.items()} == {"h1:6380": "tls-not-loaded", "h2:6380": "tls-wrong-ca"}
     assert "directory tls" in found["h2:6380"].hint
+
+
+@pytest.mark.parametrize("short", ["root", "between"])
+def test_the_whole_chain_and_the_ca_are_dated_and_compared(tmp_path: Path, short: str) -> None:
+    root = Authority(tmp_path, "root", days=2 if short == "root" else 3650)
+    between = Authority(tmp_path, "between", root, days=2 if short == "between" else 3650)
+    unused = Authority(tmp_path, "unused", days=1).cert.read_text()
+    leaf = between.leaf("h1", ADDRESSES["h1"])[0].read_text()
+    old_root, old_chain = root.cert.read_text(), leaf + between.cert.read_text()
+
+    def found(served: str, days: int = 0, more_cas: str = "") -> dict[str, str]:
+        hosts = {"h1": Leaf(leaf + between.cert.read_text(), Secret("unused"))}
+        wanted = Certificates(more_cas + unused + root.cert.read_text(), "", hosts, ("", ""))
+        then = current_time() + timedelta(days=days)
+        return {finding.code: finding.message for finding in findings(wanted, {SEATS[0]: served}, AT, then)}
+
+    assert f"depends on CN={short}, which expires in 2 days" in found(old_chain)["tls-expires-soon"]
+    assert f"its issuer CN={short} is valid until" in found(old_chain, 3)["tls-expired"]
+    assert "tls-wrong-ca" in found(leaf)
+    root.renew()
+    between.renew()
+    assert found(old_chain).keys() == {"tls-not-loaded", *(["tls-expires-soon"] if short == "between" else [])}
+    assert found(leaf + between.cert.read_text(), 3, old_root).keys() == {"tls-served"}
+
+
+def test_the_ca_that_a_server_adds_to_a_lone_certificate_needs_no_reload() -> None:
+    assert outdated(WANTED, {seat: pem + CA.certificate for seat, pem in GOOD.items()}) == ()
 
 
 def test_a_new_ca_is_told_for_a_day() -> None:

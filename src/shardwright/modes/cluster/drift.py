@@ -47,7 +47,7 @@ def find_differences(
         unlike_users: names of users whose rights or passwords differ, by node.
         files: configuration files by node; None if the hosts were not checked.
         starts: how nodes were started; None if the hosts were not checked.
-        hosts: other differences on the hosts.
+        hosts: other differences on the hosts, and those of loaded certificates.
     """
     files, starts, logins = files or {}, starts or {}, logins or {}
     views = state.views

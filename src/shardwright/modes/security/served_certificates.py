@@ -5,18 +5,20 @@ A server reads its certificate only at its start or on command. A new file alone
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from shardwright.model.certificates import Certificates
+from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Until
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import LoadCertificate
 from shardwright.model.wording import count
-from shardwright.modes.security.tls_phases import AUTH, OPTIONS, Settings
-from shardwright.server.certificates import Fault, age_days, days_left, fingerprint, served_faults
+from shardwright.modes.security.tls_phases import AUTH, OPTIONS, TRUSTED, Settings
+from shardwright.server.certificates import Fault, age_days, first_expiry, is_served, served_faults
 from shardwright.spec.tls_model import Tls
 
 WARN_DAYS = 30
@@ -28,16 +30,16 @@ BRING_CA = (
     "if shardwright made the CA, copy the directory tls from the machine that first deployed the cluster and put it "
     "beside cluster.yml; else name the CA of the servers in tls.ca"
 )
+LOAD = f"shardwright deploy {ENVIRONMENT}  lets the servers load it"
+_CA_NAME = re.compile(r"ca-[0-9a-f]{8}\.crt")
 
 Served = Mapping[Seat, str]
-"""The certificate that each server presents to new connections, as PEM."""
+"""The certificates that each server presents to new connections, its own first, as PEM."""
 
 
 def outdated(wanted: Certificates, served: Served) -> tuple[Seat, ...]:
-    """Servers that do not present the certificate from `cluster.yml` for their host."""
-    return tuple(
-        seat for seat, pem in sorted(served.items()) if fingerprint(pem) != fingerprint(wanted.leaf(seat).certificate)
-    )
+    """Servers that do not present the certificate from `cluster.yml` for their host, with its intermediate ones."""
+    return tuple(seat for seat, pem in sorted(served.items()) if not is_served(wanted.leaf(seat).certificate, pem))
 
 
 def load_phases(seats: Sequence[Seat], limit: float) -> tuple[Phase, ...]:
@@ -59,10 +61,9 @@ def findings(wanted: Certificates, served: Served, addresses: Mapping[Seat, str]
     """
     stale, bad = {*outdated(wanted, served)}, False
     for pem, seats in _by_certificate(served):
-        who = f"{seats[0]}" + (f" and {count(len(seats) - 1, 'more server')}" if len(seats) > 1 else "")
-        leaf, name = wanted.leaf(seats[0]).certificate, wanted.name(seats[0], addresses[seats[0]])
-        faults = served_faults(wanted.ca, leaf, pem, name, now)
-        found = [*_judged(faults, seats[0], who), *_expiring(pem, seats[0], who, now)]
+        who = _who(seats)
+        faults = served_faults(wanted.ca, pem, wanted.name(seats[0], addresses[seats[0]]), now)
+        found = [*_judged(faults, seats[0], who), *_expiring(wanted.ca, pem, seats[0], who, now)]
         found += _stale(seats[0], who) if seats[0] in stale and not faults else ()
         bad = bad or bool(found)
         yield from found
@@ -71,7 +72,7 @@ def findings(wanted: Certificates, served: Served, addresses: Mapping[Seat, str]
         hint = "keep a copy of that directory: without it, nobody can deploy to the cluster from another machine or from CI"
         yield Finding("tls-new-ca", Severity.INFO, "tls", text, hint)
     if served and not bad:
-        left = min(days_left(pem, now) for pem in served.values())
+        left = min(first_expiry(wanted.ca, pem, now)[0] for pem in {*served.values()})
         text = (
             f"{count(len(served), 'server')} show the certificates of cluster.yml; the first expires in {left:.0f} days"
         )
@@ -92,19 +93,46 @@ def _judged(faults: Iterable[Fault], seat: Seat, who: str) -> Iterator[Finding]:
         yield Finding(fault.code, Severity.ERROR, str(seat), text, hint)
 
 
-def _expiring(pem: str, seat: Seat, who: str, now: datetime) -> Iterator[Finding]:
-    left = days_left(pem, now)
+def _expiring(ca: str, pem: str, seat: Seat, who: str, now: datetime) -> Iterator[Finding]:
+    left, issuer = first_expiry(ca, pem, now)
     if 0 < left < WARN_DAYS:
         grave = Severity.ERROR if left < FAIL_DAYS else Severity.WARNING
         text = f"the certificate of {who} expires in {left:.0f} days"
         hint = f"if it is your own (tls.cert), renew it; then run  shardwright deploy {ENVIRONMENT}"
+        if issuer:
+            text = f"the certificate of {who} depends on {issuer}, which expires in {left:.0f} days"
+            hint = f"renew it in tls.cert or tls.ca, or change the CA; then run  shardwright deploy {ENVIRONMENT}"
         yield Finding("tls-expires-soon", grave, str(seat), text, hint)
 
 
 def _stale(seat: Seat, who: str) -> Iterator[Finding]:
-    text = f"the certificate of {who} is not the one that cluster.yml has for the host"
-    hint = f"shardwright deploy {ENVIRONMENT}  lets the servers load it"
-    yield Finding("tls-not-loaded", Severity.WARNING, str(seat), text, hint)
+    text = f"the certificate of {who}, or an intermediate one, is not the one that cluster.yml has for the host"
+    yield Finding("tls-not-loaded", Severity.WARNING, str(seat), text, LOAD)
+
+
+def other_cas(wanted: Certificates, running: Mapping[Seat, Settings]) -> tuple[Seat, ...]:
+    """Servers that have loaded other CAs than those of `cluster.yml`. On hosts, the name of their file shows that."""
+    names = {seat: settings.get(TRUSTED, "").rpartition("/")[2] for seat, settings in sorted(running.items())}
+    return tuple(seat for seat, name in names.items() if _CA_NAME.fullmatch(name) and name != wanted.ca_name)
+
+
+def ca_findings(seats: Sequence[Seat]) -> Iterator[Finding]:
+    """One warning for all servers of `other_cas`."""
+    if seats:
+        text = f"the CAs that {_who(seats)} loaded are not those of cluster.yml"
+        yield Finding("tls-not-loaded", Severity.WARNING, str(seats[0]), text, LOAD)
+
+
+def drift(certificates: Iterable[Seat], cas: Iterable[Seat]) -> Iterator[Drift]:
+    """One row for each server that has loaded other certificates, or other CAs."""
+    for name, seats in (("certificates", certificates), ("CAs", cas)):
+        for seat in seats:
+            wanted = "those of cluster.yml"
+            yield Drift("tls-not-loaded", Truth.SERVER, seat.name, name, wanted, "others are loaded", Fix.DEPLOY, LOAD)
+
+
+def _who(seats: Sequence[Seat]) -> str:
+    return f"{seats[0]}" + (f" and {count(len(seats) - 1, 'more server')}" if len(seats) > 1 else "")
 
 
 def required_settings(tls: Tls) -> Settings:

@@ -54,6 +54,6 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None 
         unlike_users={e: sorted(s.to_set | s.to_limit) for e, s in standings.items()},
         files=None if hosts is None else hosts.files,
         starts=None if hosts is None else hosts.starts,
-        hosts=() if hosts is None else hosts.rows,
+        hosts=(*(() if hosts is None else hosts.rows), *context.encryption_drift([*state.nodes])),
     )
     return RunResult(drift_report(fitted, state, rows, hosts))

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from shardwright.errors import ApplyError
 from shardwright.model.certificates import Certificates
+from shardwright.model.drift import Drift
 from shardwright.model.plan import Phase
 from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
 from shardwright.model.report import Finding
@@ -19,12 +20,16 @@ from shardwright.model.wording import count
 from shardwright.modes.security.served_certificates import (
     LIMIT,
     LIMIT_PODS,
+    ca_findings,
+    drift,
     findings,
     load_phases,
+    other_cas,
     outdated,
     required_settings,
     setting_findings,
 )
+from shardwright.modes.security.tls_phases import TRUSTED, Settings
 from shardwright.ports import Clock, Transport
 from shardwright.server.certificates import current_time
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
@@ -90,20 +95,25 @@ class CertificateRenewal:
     def findings(self, seats: Collection[Seat]) -> tuple[Finding, ...]:
         """Findings about the certificates that servers present, their TLS settings, and the guards' connections."""
         addresses = {seat: self.transport.endpoint(seat).host for seat in seats}
-        served = self.served(seats)
+        served, running = self.served(seats), self._settings(seats)
         return (
             *findings(self.wanted, served, addresses, current_time()),
-            *self._setting_findings(seats),
+            *ca_findings(other_cas(self.wanted, running)),
+            *setting_findings(required_settings(self.tls), running),
             *self.guards(served.keys()),
         )
 
-    def _setting_findings(self, seats: Collection[Seat]) -> Iterable[Finding]:
+    def drift(self, seats: Collection[Seat]) -> tuple[Drift, ...]:
+        """The servers that have not loaded the certificates or the CAs of `cluster.yml`."""
+        return tuple(drift(self.outdated(seats), other_cas(self.wanted, self._settings(seats))))
+
+    def _settings(self, seats: Collection[Seat]) -> dict[Seat, Settings]:
         """Skips Sentinels, which have no `CONFIG`, and servers that other checks report as silent."""
         required = required_settings(self.tls)
-        asked = dict.fromkeys(seats, (("CONFIG", "GET", "cluster-enabled", *required),))
+        asked = dict.fromkeys(seats, (("CONFIG", "GET", "cluster-enabled", TRUSTED, *required),))
         answers = self.transport.ask(asked, timeout=TIMEOUT)
         heard = {seat: one[0] for seat, one in answers.items() if not isinstance(one, Silence) and not refusal_of(one)}
-        return setting_findings(required, {seat: parse_settings(reply) for seat, reply in heard.items()})
+        return {seat: parse_settings(reply) for seat, reply in heard.items()}
 
     def _load_until_served(self, phase: Phase, progress: Progress) -> tuple[Sequence[Seat], str]:
         """Tell servers to load their certificate until they present it, because pods see a changed Secret late.

@@ -42,7 +42,7 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None)
     report = verify(topology, state, check_passwords(topology, state, context))
     faults = (finding for finding in report.findings if finding.severity in (Severity.ERROR, Severity.WARNING))
     there = hosts or HostDrift()
-    found = [*as_drift(faults, _FIXES), *there.rows]
+    found = [*as_drift(faults, _FIXES), *there.rows, *context.encryption_drift((*state.servers, *state.sentinels))]
     for seat in topology.nodes:
         found += server_differences(
             topology, seat, state.servers.get(seat), there.files.get(seat), there.starts.get(seat)
