@@ -11,13 +11,14 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.certificates import SAVED, Authority, served_chain
+from tests.kit.certificates import SAVED, Authority, expiring, served_chain
 from tests.kit.environments import CANARY, Result
 from tests.kit.local_cluster import Local
 from tests.kit.ports import block
@@ -193,6 +194,32 @@ def test_a_renewed_issuer_is_reported_until_it_is_loaded(tmp_path: Path, shape: 
             assert (result.code, '"tls-not-loaded"' in result.out) == (code, True), result
         assert "[tls-not-loaded]" not in site.deploy().out
         assert (result := site.shardwright("drift", ".")).code == 0, result
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seconds", [15, 0], ids=["links still open", "links lost"])
+def test_one_deploy_replaces_the_expired_certificates_of_sentinels(tmp_path: Path, seconds: int) -> None:
+    """Connections outlive a certificate. If it has expired before the Sentinels start, they reach nothing."""
+    with deployed(tmp_path, Shape(sentinels=True)) as site:
+        pem, end = site.base / f"config/{site.name}/server.pem", datetime.now(UTC) + timedelta(seconds=seconds)
+        pem.write_text(
+            "".join((expiring(site.authorities[-1], site.leaf, end), *site.chain()[1:], site.key.read_text()))
+        )
+        for port in site.ports:
+            site.at(port).config_set("tls-cert-file", str(pem), "tls-key-file", str(pem))
+        for port in site.sentinels:
+            site.script("service", "restart", port)
+        wait_for(lambda: datetime.now(UTC) > end + timedelta(seconds=4))  # longer than down_after
+        result = site.shardwright("verify", ".")
+        assert (result.code, "[tls-expired]" in result.out) == (1, True), result
+
+        pids = site.pids()
+        site.issue()
+        preview = site.shardwright("deploy", ".", "--dry")
+        assert (preview.code, preview.out.count("new certificate at the start")) == (0, 3), preview
+        site.deploy()
+        site.assert_served()
+        assert site.pids() == pids
 
 
 @pytest.mark.long

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Callable
+from datetime import datetime
 from pathlib import Path
 
 BOTH = "serverAuth,clientAuth"
@@ -79,6 +80,42 @@ class Authority:
         return _make(
             self.directory / name, [f"subjectAltName={kind}:{address}", f"extendedKeyUsage={usage}"], days, self
         )
+
+
+def expiring(issuer: Authority, cert: Path, end: datetime) -> str:
+    """A copy of a certificate of `Authority.leaf` that is valid until `end`, which is in UTC."""
+    config, index = issuer.directory / "ca.conf", issuer.directory / "index"
+    index.write_text("")
+    config.write_text(
+        f"[ca]\ndefault_ca=own\n[own]\ndatabase={index}\nserial={index}.serial\npolicy=any\n[any]\ncommonName=supplied\n"
+    )
+    request = cert.with_suffix(".request")
+    openssl("req", "-new", "-key", cert.with_suffix(".key"), "-subj", f"/CN={cert.stem}", "-out", request)
+    signer = [
+        "-config",
+        config,
+        "-cert",
+        issuer.cert,
+        "-keyfile",
+        issuer.key,
+        "-outdir",
+        issuer.directory,
+        "-md",
+        "sha256",
+    ]
+    dates = ["-startdate", "200101000000Z", "-enddate", f"{end:%y%m%d%H%M%S}Z"]
+    return openssl(
+        "ca",
+        "-batch",
+        "-notext",
+        "-create_serial",
+        *signer,
+        *dates,
+        "-extfile",
+        cert.with_suffix(".extensions"),
+        "-in",
+        request,
+    )
 
 
 def _make(path: Path, extensions: list[str], days: int, issuer: Authority | None) -> tuple[Path, Path]:

@@ -42,6 +42,11 @@ def outdated(wanted: Certificates, served: Served) -> tuple[Seat, ...]:
     return tuple(seat for seat, pem in sorted(served.items()) if not is_served(wanted.leaf(seat).certificate, pem))
 
 
+def rejected(wanted: Certificates, served: Served, now: datetime) -> tuple[Seat, ...]:
+    """Those of the `outdated` servers whose certificates other servers reject."""
+    return tuple(seat for seat in outdated(wanted, served) if first_expiry(wanted.ca, served[seat], now)[0] <= 0)
+
+
 def load_phases(seats: Sequence[Seat], limit: float) -> tuple[Phase, ...]:
     """Reload the certificate on one server first, then on the others."""
     parts = ("load the certificate on one server", seats[:1]), ("load the certificates", seats[1:])

@@ -43,19 +43,19 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     sentinels = [seat for seat in topology.sentinels if seat in state.outdated]
     replicas = [seat for seat in todo if seat != primary]
     replicas.sort(key=lambda seat: state.servers[seat].primary_link_up)  # first those that have lost their primary
-    phases = [_restart(seat, state) for seat in (*sentinels, *replicas)]
+    phases = [restart_phase(seat, state) for seat in (*sentinels, *replicas)]
     leading = primary
     if primary in todo:
         leading = next_primary(topology, state, primary)
         phases += switchover_phases(topology, state, primary, leading)
-        phases += [_restart(primary, state)]
+        phases += [restart_phase(primary, state)]
     asked = topology.asked_primary
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
     return (*first, *phases), tuple(_write_pauses(topology, state, todo))
 
 
-def _restart(seat: Seat, state: State) -> Phase:
+def restart_phase(seat: Seat, state: State) -> Phase:
     """Restart one server or Sentinel. The time limit includes loading its data and copying that of the primary."""
     memory = max(view.memory for view in state.servers.values()) if seat in state.servers else 0
     damaged = seat in state.servers and state.servers[seat].write_errors and state.servers[seat].aof_enabled

@@ -26,6 +26,7 @@ from shardwright.modes.security.served_certificates import (
     load_phases,
     other_cas,
     outdated,
+    rejected,
     required_settings,
     setting_findings,
 )
@@ -73,6 +74,10 @@ class CertificateRenewal:
     def outdated(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
         """The servers that do not present the certificate from `cluster.yml` for their host."""
         return outdated(self.wanted, self.served([*seats]))
+
+    def rejected(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
+        """Those of the `outdated` servers whose certificates other servers reject."""
+        return rejected(self.wanted, self.served([*seats]), current_time())
 
     def apply(self, seats: Iterable[Seat], progress: Progress = no_progress) -> None:
         """Make every server load its certificate, one of them first.

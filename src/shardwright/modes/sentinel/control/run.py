@@ -16,7 +16,7 @@ from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.control import sentinel_passwords
+from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.converge import converge
 from shardwright.modes.sentinel.control.observe import observe, with_clients
@@ -84,8 +84,9 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     else:
         topology, state, known = restart_needs(topology, state, context)
         state = known.add(topology, state) if context.restarts else state
-    made = plan(topology, with_clients(topology, state, context.transport))
-    phases = (*logins.before, *context.encryption_phases(topology.nodes), *made.phases, *logins.after)
+    restarts, expected = rejected_sentinels.forecast(topology, state, context)
+    made = plan(topology, with_clients(topology, expected, context.transport))
+    phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *made.phases, *logins.after)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
     return PlanPreview(made, price(made, topology, state), facts)
 
@@ -125,6 +126,7 @@ def deploy(
     try:
         context = replace(context, closing=_admit(topology, context))
         context.change_encryption(topology.nodes)
+        rejected_sentinels.restart(topology, context, saved_plan)
         outcome = converge(topology, context, saved_plan)
         _retire(outcome.topology, outcome.state, context)
     except ShardwrightError as error:
