@@ -18,6 +18,7 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+from redis.sentinel import Sentinel
 from tests.kit.certificates import SAVED, Authority, expiring, served_chain
 from tests.kit.environments import CANARY, Result
 from tests.kit.local_cluster import Local
@@ -219,6 +220,28 @@ def test_one_deploy_replaces_the_expired_certificates_of_sentinels(tmp_path: Pat
         assert (preview.code, preview.out.count("new certificate at the start")) == (0, 3), preview
         site.deploy()
         site.assert_served()
+        assert site.pids() == pids
+
+
+@pytest.mark.long
+def test_a_certificate_logs_its_user_in_to_sentinels_too(tmp_path: Path) -> None:
+    with deployed(tmp_path, Shape(sentinels=True, intermediates=0)) as site:
+        users, pids = "users: {shop: {role: app, password: {env: NEXT_PASSWORD}}}", site.pids()
+        site.write(site.spec(users).replace("auth_clients:", "certificate_users: true, auth_clients:"))
+        site.deploy()
+
+        def client(user: str) -> Sentinel:
+            cert, key = site.authorities[0].leaf(user, "client.example", usage="clientAuth")
+            tls = {"ssl": True, "ssl_ca_certs": str(site.root), "ssl_certfile": str(cert), "ssl_keyfile": str(key)}
+            tls |= {"socket_timeout": 5, "retry": Retry(NoBackoff(), 0)}
+            return Sentinel([("127.0.0.1", port) for port in site.sentinels], sentinel_kwargs=tls, **tls)
+
+        assert client("shop").master_for("cache").set("key", "value")
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client("shop").sentinels[0].execute_command("SENTINEL", "REMOVE", "cache")
+        with pytest.raises(redis.AuthenticationError):
+            client("stranger").sentinels[0].ping()
+        assert (again := site.deploy()).changed_nothing, again
         assert site.pids() == pids
 
 
