@@ -234,7 +234,19 @@ def not_whole(topology: Topology, state: ClusterState) -> Unmet:
         own_words = {line for node in state.nodes.values() for line in picture(node.view) if line[0] == node.id}
         pictures = {e: picture(n.view, others) for e, n in state.nodes.items()}
         unmet = {e: "has outdated information about other nodes" for e, seen in pictures.items() if seen != own_words}
-    return unmet
+    return unmet or _unknown_hostnames(state)
+
+
+def _unknown_hostnames(state: ClusterState) -> Unmet:
+    """Nodes that would send clients to `?`. They learn a hostname only from a ping of its node, seconds after they met."""
+    named = {node.id: seat for seat, node in state.nodes.items() if node.view.myself.hostname}
+    return {
+        seat: f"does not know the hostname of {named[peer.id]} yet"
+        for seat, node in state.nodes.items()
+        if node.view.settings.get("cluster-preferred-endpoint-type") == "hostname"
+        for peer in node.view.peers
+        if peer.id in named and not peer.hostname
+    }
 
 
 def _announced(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
