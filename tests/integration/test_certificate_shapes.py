@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -19,9 +20,10 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import Sentinel
-from tests.kit.certificates import SAVED, Authority, expiring, served_chain
+from tests.kit.certificates import BOTH, SAVED, Authority, expiring, served_chain
 from tests.kit.environments import CANARY, Result
 from tests.kit.local_cluster import Local
+from tests.kit.metrics import EXPORTER, scrape
 from tests.kit.ports import block
 from tests.kit.waiting import wait_for
 
@@ -37,6 +39,9 @@ class Shape:
     sentinels: bool = False
     intermediates: int = 1
     auth_clients: str = "optional"
+    name: str = "127.0.0.1"
+    hostname: str = ""
+    usage: str = BOTH
     engine: str = "bundled"
     saved: str = "openssl"
     renewed: str = "leaf"
@@ -47,11 +52,14 @@ def long(name: str, shape: Shape) -> object:
     return pytest.param(shape, id=name, marks=pytest.mark.long)
 
 
+SERVER_AUTH = Shape(sentinels=True, usage="serverAuth", auth_clients="no")
 SHAPES = [
     pytest.param(Shape(saved="CRLF", renewed="issuer"), id="cluster, chain, CRLF"),
     long("Sentinels, chain, UTF-16", Shape(sentinels=True, saved="PowerShell", renewed="issuer")),
     long("cluster, two intermediates, client certificates", Shape(intermediates=2, auth_clients="yes")),
     long("Sentinels, Redis, client certificates", Shape(sentinels=True, auth_clients="yes", engine="redis")),
+    long("cluster, wildcard", Shape(name="*.cache.example", hostname="here.cache.example")),
+    long("Sentinels, serverAuth", SERVER_AUTH),
     long("cluster, no intermediate, exported", Shape(intermediates=0, saved="export", renewed="root")),
 ]
 
@@ -77,6 +85,9 @@ class Site(Local):
         files = 'ca: ca.crt, cert: "{host}.crt", key: "{host}.key"'
         text = super().spec(f'tls: {{{files}, auth_clients: "{self.shape.auth_clients}"}}\n{more}')
         text = text.replace("engine: bundled", f"engine: {self.shape.engine}")
+        if self.shape.hostname:
+            text = text.replace("name: here,", f"name: here, hostname: {self.shape.hostname},")
+            text += "settings: {cluster-preferred-endpoint-type: hostname}\n"
         if not self.shape.sentinels:
             return text
         mode = "mode: sentinel\nsentinel: {primary_name: cache, down_after: 2, failover_timeout: 5}\n"
@@ -84,7 +95,7 @@ class Site(Local):
 
     def issue(self) -> None:
         """Get a new certificate and key."""
-        self.leaf, self.key = self.authorities[-1].leaf("here", "127.0.0.1")
+        self.leaf, self.key = self.authorities[-1].leaf("here", self.shape.name, usage=self.shape.usage)
         self.save()
 
     def renew(self) -> None:
@@ -105,6 +116,12 @@ class Site(Local):
             (self.directory / name).touch(0o600)
             (self.directory / name).write_bytes(SAVED[self.shape.saved](text))
 
+    def change(self, shape: Shape, more: str = "") -> None:
+        """Get a certificate of another shape, and write the cluster.yml for it."""
+        self.shape = shape
+        self.issue()
+        self.write(self.spec(more))
+
     def deploy(self) -> Result:
         result = self.shardwright("deploy", ".")
         assert (result.code, "proved: " in result.out) == (0, True), result
@@ -112,7 +129,7 @@ class Site(Local):
         return result
 
     def at(self, port: int) -> redis.Redis:
-        tls = {"ssl": True, "ssl_ca_certs": str(self.root)}
+        tls = {"ssl": True, "ssl_ca_certs": str(self.root), "ssl_check_hostname": not self.shape.hostname}
         if self.shape.auth_clients == "yes":
             tls |= {"ssl_certfile": str(self.issued / "chain.crt"), "ssl_keyfile": str(self.key)}
         return redis.Redis("127.0.0.1", port, password=CANARY, socket_timeout=5, retry=Retry(NoBackoff(), 0), **tls)
@@ -140,7 +157,7 @@ class Site(Local):
         """A client that trusts only the root accepts every server and Sentinel, and gets the current chain."""
         chain = self.chain()
         for port in (*self.ports, *self.sentinels):
-            assert served_chain(port, self.root)[: len(chain)] == chain
+            assert served_chain(port, self.root, self.shape.hostname)[: len(chain)] == chain
 
 
 @contextmanager
@@ -242,6 +259,52 @@ def test_a_certificate_logs_its_user_in_to_sentinels_too(tmp_path: Path) -> None
         with pytest.raises(redis.AuthenticationError):
             client("stranger").sentinels[0].ping()
         assert (again := site.deploy()).changed_nothing, again
+        assert site.pids() == pids
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not EXPORTER.exists(), reason="prometheus-redis-exporter is not installed")
+def test_a_running_cluster_changes_to_certificates_without_addresses_and_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, look_up = "here.cache.example", socket.getaddrinfo
+    monkeypatch.setattr(
+        socket,
+        "getaddrinfo",
+        lambda host, *more, **options: look_up("127.0.0.1" if host == name else host, *more, **options),
+    )
+    with deployed(tmp_path, Shape()) as site:
+        pids = site.pids()
+        exporter = "users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}\nexporter: {port_offset: 20000}"
+        site.change(Shape(name=name, hostname=name), exporter)
+        assert f"rediss://{name}:{site.ports[0]}" in (result := site.deploy()).out + result.err, result
+        url = site.shardwright("connect", ".", "--password").out.splitlines()[0]
+        with redis.RedisCluster.from_url(url, ssl_ca_certs=str(site.root), ssl_check_hostname=True) as client:
+            assert all(client.set(f"key-{number}", "value") for number in range(20))
+        assert scrape(site.ports[0] + 20_000)["redis_up"] == 1
+
+        site.change(Shape(name=f"{name},IP:127.0.0.1", hostname=name), exporter)
+        site.deploy()
+        site.assert_served()
+        assert site.pids() == pids
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("auth_clients", ["optional", "yes"])
+def test_running_sentinels_change_to_certificates_without_client_usage_and_back(
+    tmp_path: Path, auth_clients: str
+) -> None:
+    usual = Shape(sentinels=True, auth_clients=auth_clients)
+    with deployed(tmp_path, usual) as site:
+        pem, pids = site.base / f"config/{site.name}/server.pem", site.pids()
+        before = pem.read_text()
+        site.change(SERVER_AUTH)
+        refused = site.shardwright("deploy", ".")
+        assert (refused.code, "[tls-usage]" in refused.err, pem.read_text()) == (4, True, before), refused
+        for shape in (replace(SERVER_AUTH, usage=BOTH), SERVER_AUTH, usual) if auth_clients == "optional" else ():
+            site.change(shape)
+            site.deploy()
+            site.assert_served()
         assert site.pids() == pids
 
 

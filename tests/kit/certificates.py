@@ -75,8 +75,11 @@ class Authority:
         _sign(self.cert.with_suffix(""), request, days, self.issuer)
 
     def leaf(self, name: str, address: str, *, usage: str = BOTH, days: int = 365) -> tuple[Path, Path]:
-        """Make a certificate for an IP address or a host name. Returns the files of the certificate and its key."""
-        kind = "IP" if address[-1].isdigit() else "DNS"
+        """Make a certificate for an IP address or a host name. Returns the files of the certificate and its key.
+
+        More names may follow, as in ``localhost,IP:127.0.0.1``.
+        """
+        kind = "IP" if address.partition(",")[0][-1].isdigit() else "DNS"
         return _make(
             self.directory / name, [f"subjectAltName={kind}:{address}", f"extendedKeyUsage={usage}"], days, self
         )

@@ -37,6 +37,8 @@ from shardwright.server.certificates import (
     derived_leaf,
     encrypt_key,
     faults,
+    has_both_usages,
+    has_name,
     is_encrypted,
     new_ca,
     new_leaf,
@@ -119,28 +121,51 @@ def _given(spec: ClusterSpec, tls: Tls) -> Certificates:
     problems: list[Problem] = []
     saved_ca = _read(tls.ca, "tls.ca", problems)
     ca = public_part(saved_ca)
-    hosts = {host.name: _given_leaf(tls, host, ca, problems) for host in spec.hosts}
+    hosts = {host.name: _given_leaf(spec, tls, host, ca, problems) for host in spec.hosts}
     if problems:
         raise SpecError(dict.fromkeys(problems))
-    return Certificates(ca, tls.ca, hosts, hosts[spec.hosts[0].name], saved_ca=saved_ca)
+    for_clients = all(has_both_usages(leaf.certificate) for leaf in hosts.values())
+    return Certificates(
+        ca,
+        tls.ca,
+        hosts,
+        hosts[spec.hosts[0].name] if for_clients else None,
+        saved_ca=saved_ca,
+        hostnames={host.name: host.hostname for host in spec.hosts if host.hostname},
+        dns_only=frozenset(h.name for h in spec.hosts if not has_name(hosts[h.name].certificate, h.address)),
+        mutual=spec.needs_client_usage,
+    )
 
 
-def _given_leaf(tls: Tls, host: HostSpec, ca: str, problems: list[Problem]) -> Leaf:
+def _given_leaf(spec: ClusterSpec, tls: Tls, host: HostSpec, ca: str, problems: list[Problem]) -> Leaf:
     """Return the certificate of a host that the spec names. Adds its faults to `problems`."""
     known = len(problems)
     cert, key = (text.replace("{host}", host.name) for text in (tls.cert, tls.key))
     leaf = read_leaf(_read(cert, "tls.cert", problems), _read(key, "tls.key", problems, secret=True))
     if not any(problem.path == "tls.ca" for problem in problems) and len(problems) == known:
-        now = current_time()
-        found = tuple(dict.fromkeys(fault for name in _known_as(host, tls) for fault in faults(ca, leaf, name, now)))
-        if not found and (refused := handshake_fault(leaf, ca, host.address)):
+        now, mutual, names = current_time(), spec.needs_client_usage, _known_as(host, tls)
+        if spec.allows_dns_certificates and host.hostname:
+            names = names[1:]
+        found = tuple(dict.fromkeys(fault for name in names for fault in faults(ca, leaf, name, now, mutual=mutual)))
+        if not found and (refused := handshake_fault(leaf, ca, names[0], mutual=mutual)):
             found = (
                 Fault("tls-handshake", refused, "one that OpenSSL accepts", f"openssl x509 -in {cert} -noout -text"),
             )
         for one in found:
             words = f"{cert} (host {host.name}): {one.found}"
-            problems.append(Problem(one.code, "tls.cert", words, one.wanted, one.hint))
+            problems.append(Problem(one.code, "tls.cert", words, one.wanted, _hint(spec, host, one)))
     return leaf
+
+
+def _hint(spec: ClusterSpec, host: HostSpec, fault: Fault) -> str:
+    """Return the hint of a fault. If a certificate lacks the host's address, say what works without it."""
+    if not fault.hint.endswith(f"IP:{host.address}"):
+        return fault.hint
+    if not spec.mode.sharded:
+        return f"{fault.hint}; Sentinels send clients to addresses, so a hostname is not enough"
+    return (
+        f"{fault.hint}; or give each host a hostname, and write  cluster-preferred-endpoint-type: hostname  in settings"
+    )
 
 
 def _known_as(host: HostSpec, tls: Tls) -> tuple[str, ...]:
@@ -207,7 +232,8 @@ def certificates_in_secret(spec: ClusterSpec, secret: Mapping[str, str], pods: I
         raise SpecError([Problem("tls-secret", "tls.secret", found, ", ".join(SECRET_FIELDS), hint)])
     certificate, key, ca = (secret[name] for name in SECRET_FIELDS)
     leaf, now, domain = Leaf(certificate, Secret(key)), current_time(), service_domain(spec.kubernetes.namespace)
-    bad = dict.fromkeys(fault for name in (spec.name, *pods) for fault in faults(ca, leaf, f"{name}.{domain}", now))
+    names, mutual = [f"{name}.{domain}" for name in (spec.name, *pods)], spec.needs_client_usage
+    bad = dict.fromkeys(fault for name in names for fault in faults(ca, leaf, name, now, mutual=mutual))
     if bad:
         raise SpecError([Problem(f.code, "tls.secret", f"{spec.tls.secret}: {f.found}", f.wanted, f.hint) for f in bad])
     directory = Path(spec.tls.own)
@@ -215,7 +241,8 @@ def certificates_in_secret(spec: ClusterSpec, secret: Mapping[str, str], pods: I
     with _locked(directory):
         _write(trusted, ca, 0o644)
         _write(client, leaf.pem, 0o600)
-    return Certificates(ca, str(trusted), {PODS: leaf}, (str(client), str(client)), domain=domain)
+    files = (str(client), str(client)) if has_both_usages(certificate) else None
+    return Certificates(ca, str(trusted), {PODS: leaf}, files, domain=domain, mutual=mutual)
 
 
 @contextmanager

@@ -34,10 +34,16 @@ MOST_AT_ONCE = 64
 HANDSHAKE_SECONDS = 5.0
 NO_CHECK_TIME = ssl.VerifyFlags(0x200000)
 """X509_V_FLAG_NO_CHECK_TIME of OpenSSL. Python has no name for it."""
+NAME_MISMATCH = (62, 64)
+"""X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH of OpenSSL."""
 
 
 class TlsRefused(ConnectionError):
     """No TLS connection was possible; the text says why."""
+
+
+class OtherName(TlsRefused):
+    """The server's certificate is valid, but not for the name that was asked for."""
 
 
 class Ended(ConnectionError):
@@ -127,7 +133,8 @@ class TlsStream:
                 except (ssl.SSLZeroReturnError, ssl.SSLEOFError) as error:
                     raise Ended("the server closed the connection") from error
                 except ssl.SSLError as error:
-                    raise TlsRefused(_words(error)) from error
+                    other_name = getattr(error, "verify_code", 0) in NAME_MISMATCH
+                    raise (OtherName if other_name else TlsRefused)(_words(error)) from error
                 finally:
                     self._flush()
             if deadline is not None:
@@ -152,7 +159,7 @@ class TlsStream:
 class TlsConnector:
     """Opens TLS connections to servers, over the streams of `connect`; None: over TCP.
 
-    A server must show a certificate of the cluster's CA, for the address that `addresses` has for it. An expired
+    A server must show a certificate of the cluster's CA, for its address or its hostname. An expired
     certificate is accepted: `verify` reports it, and a deploy must be able to connect to replace it.
 
     With `plain`, servers that do not listen for TLS yet are contacted without TLS.
@@ -164,7 +171,7 @@ class TlsConnector:
         self._connect = connect or _over_tcp
         self._plain = plain
         self._addresses = addresses
-        self._name = certificates.name
+        self._certificates = certificates
         self._context = _context(certificates)
         self._context.load_verify_locations(cadata=_ascii(certificates.ca))
         self._unchecked = _context(certificates)
@@ -183,7 +190,14 @@ class TlsConnector:
             if not self._plain:
                 raise
             return self._connect(seat, endpoint, timeout)
-        return cast(socket.socket, self._encrypted(raw, seat, timeout, self._context))
+        try:
+            stream = self._encrypted(raw, seat, timeout, self._context)
+        except OtherName:
+            name = self._certificates.other_name(seat, self._addresses.endpoint(seat).host)
+            if not name:
+                raise
+            stream = self._encrypted(self._raw(seat, endpoint, timeout), seat, timeout, self._context, name)
+        return cast(socket.socket, stream)
 
     def served(self, seats: Collection[Seat]) -> dict[Seat, str]:
         """Return the certificates that each server shows to a new connection, as PEM, even if they are not valid.
@@ -211,21 +225,25 @@ class TlsConnector:
         """Open a stream to the server's TLS port."""
         return self._connect(seat, replace(at, port=at.peer_port), timeout)
 
-    def _encrypted(self, raw: socket.socket, seat: Seat, timeout: float, context: ssl.SSLContext) -> TlsStream:
+    def _encrypted(
+        self, raw: socket.socket, seat: Seat, timeout: float, context: ssl.SSLContext, name: str = ""
+    ) -> TlsStream:
         try:
-            return TlsStream(raw, context, self._name(seat, self._addresses.endpoint(seat).host), timeout)
+            name = name or self._certificates.name(seat, self._addresses.endpoint(seat).host)
+            return TlsStream(raw, context, name, timeout)
         except BaseException:
             raw.close()
             raise
 
 
-def handshake_fault(leaf: Leaf, ca: str, address: str) -> str:
+def handshake_fault(leaf: Leaf, ca: str, address: str, *, mutual: bool) -> str:
     """Return why OpenSSL refuses a connection between two servers with this certificate; empty if it accepts it.
 
     Args:
         leaf: the certificate and its key.
         ca: certificates to trust, as PEM.
-        address: the address that the certificate must have.
+        address: the address or hostname that the certificate must have.
+        mutual: whether the server asks for the certificate of the client.
     """
     contexts = [ssl.SSLContext(protocol) for protocol in (ssl.PROTOCOL_TLS_CLIENT, ssl.PROTOCOL_TLS_SERVER)]
     there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -233,7 +251,7 @@ def handshake_fault(leaf: Leaf, ca: str, address: str) -> str:
         for context in contexts:
             _load(context, leaf)
             context.load_verify_locations(cadata=_ascii(ca))
-            context.verify_mode = ssl.CERT_REQUIRED
+        contexts[1].verify_mode = ssl.CERT_REQUIRED if mutual else ssl.CERT_NONE
         client = contexts[0].wrap_bio(back, there, server_hostname=address)
         server = contexts[1].wrap_bio(there, back, server_side=True)
         for end in (client, server) * 3:
@@ -253,7 +271,8 @@ def _context(certificates: Certificates) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= NO_CHECK_TIME
-    _load(context, certificates.client)
+    if certificates.client is not None:
+        _load(context, certificates.client)
     return context
 
 

@@ -78,8 +78,11 @@ def client_addresses(environment: Environment) -> tuple[tuple[str, int], ...]:
     """
     spec = environment.spec
     if spec.kubernetes is None:
-        endpoints = map(environment.addresses.endpoint, environment.mode.client_seats)
-        return tuple((at.host, at.port if spec.tls is None else at.peer_port) for at in endpoints)
+        names = {host.name: host.hostname for host in spec.hosts if spec.allows_dns_certificates}
+        endpoints = ((seat, environment.addresses.endpoint(seat)) for seat in environment.mode.client_seats)
+        return tuple(
+            (names.get(seat.host) or at.host, at.port if spec.tls is None else at.peer_port) for seat, at in endpoints
+        )
     processes = next(iter(environment.mode.processes.values()))
     distance = next((process.ports["client"] for process in processes if process.name == "sentinel"), 0)
     namespace = spec.kubernetes.namespace
@@ -93,7 +96,7 @@ def client_urls(environment: Environment) -> tuple[str, ...]:
 
 
 def _named(environment: Environment, seat: Seat) -> Endpoint:
-    """The server's address; for pods with TLS, the name of its Service, which is in the certificate."""
+    """The server's address; or the name that its certificate has instead: its hostname, or that of its pod's Service."""
     at, certificates = environment.addresses.endpoint(seat), environment.certificates
     return replace(at, host=certificates.name(seat, at.host)) if certificates is not None else at
 

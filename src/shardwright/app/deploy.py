@@ -66,6 +66,8 @@ def admit(session: Session, running: tuple[Seat, ...]) -> None:
         rotation = context.rotation
         assert rotation is not None
         session.admitting = rotation.done
+        if context.certificates is not None:
+            context.certificates.refuse_lockout(running)
         session.mode.refuse_harmful_settings(context, running)
         rotation.admit(running, session.progress)
         if context.tls is not None:

@@ -35,19 +35,26 @@ class Certificates:
         ca: CA certificates that servers and clients trust, as PEM.
         ca_file: path of these certificates on the control machine.
         hosts: host name to the certificate and key of its servers; for pods, only `PODS`.
-        client: the certificate and key that shardwright logs in with, or their paths on the control machine.
+        client: the certificate and key that shardwright logs in with, or their paths on the control machine;
+            None if the servers' certificates are not valid for clients.
         ca_key: path of the CA's private key, if shardwright made the CA for this cluster.
         domain: DNS domain of the pods' Services, such as ``redis.svc``; empty on hosts.
         saved_ca: the text of `ca_file` as the user saved it; empty if that is `ca`.
+        hostnames: the `hostname` of each host that has one, if the certificates are the user's.
+        dns_only: the hosts whose certificates have their hostname, but not their address.
+        mutual: whether certificates must be valid for clients, too.
     """
 
     ca: str
     ca_file: str
     hosts: Mapping[str, Leaf]
-    client: Leaf | tuple[str, str]
+    client: Leaf | tuple[str, str] | None
     ca_key: str = ""
     domain: str = ""
     saved_ca: str = field(default="", repr=False)
+    hostnames: Mapping[str, str] = field(default_factory=dict)
+    dns_only: frozenset[str] = frozenset()
+    mutual: bool = True
 
     @property
     def ca_name(self) -> str:
@@ -63,5 +70,11 @@ class Certificates:
         return self.hosts[PODS if self.domain else seat.host]
 
     def name(self, seat: Seat, address: str) -> str:
-        """The name that the server's certificate must have: its `address`, or the name of the pod's Service."""
+        """The name that the server's certificate must have: its `address`, its hostname, or that of its Service."""
+        if seat.host in self.dns_only:
+            return self.hostnames[seat.host]
         return f"{seat_name(seat)}.{self.domain}" if self.domain else address
+
+    def other_name(self, seat: Seat, address: str) -> str:
+        """The name that an earlier certificate of the server may have in place of `name`; empty if there is none."""
+        return address if seat.host in self.dns_only else self.hostnames.get(seat.host, "")

@@ -32,6 +32,7 @@ class Home:
         ca: path of the CA certificates that it trusts; empty without TLS.
         certificate: path of its certificate; empty without TLS.
         key: path of the certificate's key; empty if it is in the same file.
+        dns_only: whether its certificate lacks `address`.
         peers: host and client port of the server on each seat, by the name of the seat.
     """
 
@@ -46,6 +47,7 @@ class Home:
     ca: str = ""
     certificate: str = ""
     key: str = ""
+    dns_only: bool = False
     peers: Mapping[str, tuple[str, int]] = field(default_factory=dict)
 
 

@@ -161,19 +161,33 @@ def read_leaf(certificates: str, key: str) -> Leaf:
     return Leaf("".join(one.public_bytes(serialization.Encoding.PEM).decode() for one in ordered), leaf.key)
 
 
-def faults(ca: str, leaf: Leaf, address: str, now: datetime) -> tuple[Fault, ...]:
-    """Return what prevents a server that announces `address` from using this certificate; empty if nothing does."""
+def faults(ca: str, leaf: Leaf, address: str, now: datetime, *, mutual: bool = True) -> tuple[Fault, ...]:
+    """Return what prevents a server that announces `address` from using this certificate; empty if nothing does.
+
+    With `mutual`, the server also presents it as a client of other servers.
+    """
     try:
         trusted = x509.load_pem_x509_certificates(ca.encode())
         chain = x509.load_pem_x509_certificates(leaf.certificate.encode())
     except ValueError as error:
         return (Fault("tls-not-pem", str(error)[:200], "certificates as PEM text", "openssl x509 -in FILE -noout"),)
-    return (*_key(chain[0], leaf.key), *_chain_faults(chain, trusted, address, now))
+    return (*_key(chain[0], leaf.key), *_chain_faults(chain, trusted, address, now), *_usages(chain[0], mutual=mutual))
 
 
-def served_faults(ca: str, served: str, address: str, now: datetime) -> tuple[Fault, ...]:
+def served_faults(ca: str, served: str, address: str, now: datetime, *, mutual: bool = True) -> tuple[Fault, ...]:
     """Return what a client that trusts only `ca` finds wrong with `served`, the chain of a server at `address`."""
-    return _chain_faults(_load(served), _load(ca), address, now)
+    chain = _load(served)
+    return (*_chain_faults(chain, _load(ca), address, now), *_usages(chain[0], mutual=mutual))
+
+
+def has_name(certificate: str, name: str) -> bool:
+    """Return whether the first certificate of a PEM text is valid for an IP address or a hostname."""
+    return not any(_names(_load(certificate)[0], name))
+
+
+def has_both_usages(certificate: str) -> bool:
+    """Return whether servers and clients may both present the first certificate of a PEM text."""
+    return not any(_usages(_load(certificate)[0], mutual=True))
 
 
 def is_served(wanted: str, served: str) -> bool:
@@ -276,7 +290,7 @@ def _name(certificate: x509.Certificate) -> str:
 
 def _chain_faults(chain: Chain, trusted: Chain, address: str, now: datetime) -> tuple[Fault, ...]:
     dates = islice(_dates(_needed(chain, trusted, now), now), 1)
-    return (*dates, *_trust(chain, trusted), *_uses(chain[0], address))
+    return (*dates, *_trust(chain, trusted), *_names(chain[0], address))
 
 
 def _dates(chain: Chain, now: datetime) -> Iterator[Fault]:
@@ -337,23 +351,33 @@ def _issued(one: x509.Certificate, issuer: x509.Certificate) -> bool:
     return True
 
 
-def _uses(certificate: x509.Certificate, address: str) -> Iterator[Fault]:
-    """The certificate must have the server's address, and both usages, because nodes are clients of each other."""
+def _usages(certificate: x509.Certificate, *, mutual: bool) -> Iterator[Fault]:
     try:
         usages = [*certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value]
     except x509.ExtensionNotFound:
         usages = [*BOTH]  # without this extension, every usage is allowed
-    if lacking := [("serverAuth", "clientAuth")[n] for n, usage in enumerate(BOTH) if usage not in usages]:
-        hint = f"get a new certificate with extendedKeyUsage = serverAuth, clientAuth; it lacks {', '.join(lacking)}"
-        yield Fault("tls-usage", f"a certificate without {' and '.join(lacking)}", "serverAuth and clientAuth", hint)
+    wanted = ("serverAuth", "clientAuth") if mutual else ("serverAuth",)
+    if lacking := [name for name, usage in zip(wanted, BOTH, strict=False) if usage not in usages]:
+        hint = f"get a new certificate with extendedKeyUsage = {', '.join(wanted)}; it lacks {', '.join(lacking)}"
+        if lacking == ["clientAuth"]:
+            hint += '. Only mode: sentinel with auth_clients: "no" works without it'
+        yield Fault("tls-usage", f"a certificate without {' and '.join(lacking)}", " and ".join(wanted), hint)
+
+
+def _names(certificate: x509.Certificate, address: str) -> Iterator[Fault]:
+    """The certificate must have the IP address or the hostname. A wildcard stands for the first label of a hostname."""
     try:
         named = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         named = x509.SubjectAlternativeName([])
-    wildcard = x509.DNSName(f"*.{address.partition('.')[2]}")
-    if _general(address) not in named and wildcard not in named:
+    if isinstance(_general(address), x509.IPAddress):
+        kind, matches = "IP", _general(address) in named
+    else:
+        hostnames = {name.lower() for name in named.get_values_for_type(x509.DNSName)}
+        wildcard = f"*.{address.partition('.')[2]}"
+        kind, matches = "DNS", bool(hostnames & {address.lower(), wildcard.lower()})
+    if not matches:
         found = ", ".join(str(general.value) for general in named) or "no subjectAltName"
-        kind = "IP" if isinstance(_general(address), x509.IPAddress) else "DNS"
         hint = f"get a new certificate with subjectAltName = {kind}:{address}"
         yield Fault("tls-name-mismatch", f"a certificate for {found}", f"one for {address}", hint)
 

@@ -17,7 +17,7 @@ from shardwright.model.secret import Secret
 from shardwright.spec.backup_schedule import BackupSchedule
 from shardwright.spec.mounts import MountSpec
 from shardwright.spec.sidecars import Sidecar
-from shardwright.spec.tls_model import Tls
+from shardwright.spec.tls_model import AuthClients, Tls
 
 
 class Product(StrEnum):
@@ -394,6 +394,17 @@ class ClusterSpec:
     def nodes_wanted(self) -> int:
         """Number of servers: each shard has one primary and `replicas` replicas."""
         return self.shards * (1 + self.replicas)
+
+    @property
+    def allows_dns_certificates(self) -> bool:
+        """Whether the user's certificates may lack the hosts' addresses, because clients are sent to hostnames."""
+        named = self.setting("cluster-preferred-endpoint-type", "").lower() == "hostname"
+        return self.tls is not None and bool(self.tls.ca) and self.mode.sharded and named
+
+    @property
+    def needs_client_usage(self) -> bool:
+        """Whether servers ask each other for certificates. The cluster bus always does."""
+        return self.tls is not None and (self.mode.sharded or self.tls.auth_clients is not AuthClients.NO)
 
     def setting(self, name: str, default: str) -> str:
         """The value of the setting `name` in `cluster.yml`, else `default`."""

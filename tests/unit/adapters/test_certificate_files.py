@@ -10,7 +10,7 @@ from hashlib import sha256
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import SAVED, Authority, openssl
+from tests.kit.certificates import BOTH, SAVED, Authority, openssl
 from tests.kit.specs import lab
 
 from shardwright.adapters import certificate_files
@@ -18,7 +18,7 @@ from shardwright.adapters.certificate_files import certificates_in_secret, certi
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import current_time
-from shardwright.spec.model import ClusterSpec, KubernetesSpec
+from shardwright.spec.model import ClusterSpec, KubernetesSpec, Mode
 from shardwright.spec.security import UNREAD
 from shardwright.spec.tls_model import AuthClients, Tls
 
@@ -192,6 +192,31 @@ def test_damaged_files_are_refused(tmp_path: Path) -> None:
         path.write_bytes(whole)
     key.write_text(openssl("ec", "-in", key, "-aes256", "-passout", "pass:secret"))
     assert codes_of(one_host(tmp_path)) == {"tls-key-encrypted"}
+
+
+@pytest.mark.parametrize(
+    ("mode", "name", "endpoints", "usage", "auth", "codes"),
+    [
+        (Mode.CLUSTER, "H1.Cache.example", "hostname", BOTH, "optional", set()),
+        (Mode.CLUSTER, "*.cache.example", "hostname", BOTH, "yes", set()),
+        (Mode.CLUSTER, "*.example", "hostname", BOTH, "optional", {"tls-name-mismatch"}),
+        (Mode.CLUSTER, "h2.cache.example", "hostname", BOTH, "optional", {"tls-name-mismatch"}),
+        (Mode.CLUSTER, "h1.cache.example", "ip", BOTH, "optional", {"tls-name-mismatch"}),
+        (Mode.SENTINEL, "h1.cache.example", "hostname", BOTH, "optional", {"tls-name-mismatch"}),
+        (Mode.SENTINEL, "", "ip", "serverAuth", "no", set()),
+        (Mode.SENTINEL, "", "ip", "serverAuth", "optional", {"tls-usage"}),
+        (Mode.SENTINEL, "", "ip", "clientAuth", "no", {"tls-usage"}),
+        (Mode.CLUSTER, "", "ip", "serverAuth", "no", {"tls-usage"}),
+    ],
+)
+def test_names_and_usages_are_needed_only_where_they_are_checked(
+    tmp_path: Path, mode: Mode, name: str, endpoints: str, usage: str, auth: str, codes: set[str]
+) -> None:
+    spec = one_host(tmp_path)
+    host = replace(spec.hosts[0], hostname="h1.cache.example" if name else "")
+    Authority(tmp_path).leaf("h1", name or host.address, usage=usage)
+    tls, settings = replace(spec.tls, auth_clients=AuthClients(auth)), (("cluster-preferred-endpoint-type", endpoints),)
+    assert codes_of(replace(spec, mode=mode, hosts=(host,), tls=tls, settings=settings)) == codes
 
 
 def test_openssl_has_the_last_word_on_given_ones(tmp_path: Path) -> None:

@@ -214,11 +214,12 @@ def _platform(
     def warn(host: HostSpec, text: str) -> None:
         say(f"{subject(host)}: {text}")
 
+    trust, by_address = HostPaths.trust_of(spec), not spec.allows_dns_certificates
     looks = observe_hosts(spec, environment.blueprints, shell)
     return HostsPlatform(
         connect=through_hosts(spec, connections),
         lock=ClusterLock(spec, connections) if lock else None,
-        prober=ShellProber(spec.hosts, environment.addresses, shell, warn, HostPaths.trust_of(spec)),
+        prober=ShellProber(spec.hosts, environment.addresses, shell, warn, trust, by_address=by_address),
         supervisor=HostsSupervisor(shell, looks, starts) if restart else None,
         guards=partial(try_guards, spec, environment.addresses, shell),
     )

@@ -97,11 +97,13 @@ class HostSite:
         self._shell = HostShell(connections, self._left_out)
         self._warned = False
         self.access = HostAccess(spec, environment.blueprints, self._shell)
-        trust = HostPaths.trust_of(spec)
+        trust, by_address = HostPaths.trust_of(spec), not spec.allows_dns_certificates
         self.platform = HostsPlatform(
             connect=through_hosts(spec, connections),
             lock=ClusterLock(spec, connections) if lock else None,
-            prober=ShellProber(spec.hosts, environment.addresses, self._shell, self._bus_not_probed, trust),
+            prober=ShellProber(
+                spec.hosts, environment.addresses, self._shell, self._bus_not_probed, trust, by_address=by_address
+            ),
             supervisor=HostsSupervisor(self._shell, self._observed),
             told=lambda: [host.summary for host in self.inspections],
             limited=front_end.left_out,

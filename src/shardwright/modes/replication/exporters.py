@@ -48,6 +48,6 @@ def _start_script(spec: ClusterSpec, home: Home) -> str:
         "ca": home.ca,
         "certificate": home.certificate,
         "key": home.key or home.certificate,
-        "in_pod": in_pod,
+        "unnamed": in_pod or home.dns_only,
     }
     return render("sidecar/exporter.sh.j2", values)

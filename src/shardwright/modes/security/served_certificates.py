@@ -18,7 +18,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.security_steps import LoadCertificate
 from shardwright.model.wording import count
 from shardwright.modes.security.tls_phases import AUTH, OPTIONS, TRUSTED, Settings
-from shardwright.server.certificates import Fault, age_days, first_expiry, is_served, served_faults
+from shardwright.server.certificates import Fault, age_days, first_expiry, has_both_usages, is_served, served_faults
 from shardwright.spec.tls_model import Tls
 
 WARN_DAYS = 30
@@ -44,7 +44,12 @@ def outdated(wanted: Certificates, served: Served) -> tuple[Seat, ...]:
 
 def rejected(wanted: Certificates, served: Served, now: datetime) -> tuple[Seat, ...]:
     """Those of the `outdated` servers whose certificates other servers reject."""
-    return tuple(seat for seat in outdated(wanted, served) if first_expiry(wanted.ca, served[seat], now)[0] <= 0)
+
+    def is_rejected(pem: str) -> bool:
+        days, _ = first_expiry(wanted.ca, pem, now)
+        return days <= 0 or (wanted.mutual and not has_both_usages(pem))
+
+    return tuple(seat for seat in outdated(wanted, served) if is_rejected(served[seat]))
 
 
 def load_phases(seats: Sequence[Seat], limit: float) -> tuple[Phase, ...]:
@@ -67,7 +72,8 @@ def findings(wanted: Certificates, served: Served, addresses: Mapping[Seat, str]
     stale, bad = {*outdated(wanted, served)}, False
     for pem, seats in _by_certificate(served):
         who = _who(seats)
-        faults = served_faults(wanted.ca, pem, wanted.name(seats[0], addresses[seats[0]]), now)
+        name = wanted.name(seats[0], addresses[seats[0]])
+        faults = served_faults(wanted.ca, pem, name, now, mutual=wanted.mutual)
         found = [*_judged(faults, seats[0], who), *_expiring(wanted.ca, pem, seats[0], who, now)]
         found += _stale(seats[0], who) if seats[0] in stale and not faults else ()
         bad = bad or bool(found)

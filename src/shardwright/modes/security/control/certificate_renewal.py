@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from shardwright.errors import ApplyError
+from shardwright.errors import ApplyError, PlanError
 from shardwright.model.certificates import Certificates
 from shardwright.model.drift import Drift
 from shardwright.model.plan import Phase
@@ -30,7 +30,7 @@ from shardwright.modes.security.served_certificates import (
     required_settings,
     setting_findings,
 )
-from shardwright.modes.security.tls_phases import TRUSTED, Settings
+from shardwright.modes.security.tls_phases import AUTH, TRUSTED, Settings
 from shardwright.ports import Clock, Transport
 from shardwright.server.certificates import current_time
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
@@ -68,8 +68,33 @@ class CertificateRenewal:
     done: list[Phase] = field(default_factory=list)
 
     def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
-        """The phases that a deploy carries out after it has written the files."""
-        return load_phases(self.outdated(seats), LIMIT_PODS if self.wanted.domain else LIMIT)
+        """The phases that a deploy carries out after it has written the files.
+
+        Raises:
+            PlanError: see `refuse_lockout`.
+        """
+        stale = self.outdated(seats)
+        self.refuse_lockout(stale)
+        return load_phases(stale, LIMIT_PODS if self.wanted.domain else LIMIT)
+
+    def refuse_lockout(self, seats: Iterable[Seat]) -> None:
+        """Refuse new certificates without clientAuth while running servers and Sentinels still ask for certificates.
+
+        Raises:
+            PlanError: ``tls-usage``.
+        """
+        if self.wanted.client is not None:
+            return
+        asked = dict.fromkeys(self.outdated(seats), (("CONFIG", "GET", AUTH),))
+        for seat, answer in sorted(self.transport.ask(asked, timeout=TIMEOUT).items()):
+            if isinstance(answer, Silence):
+                asks = "requires a client certificate" in answer.detail
+            else:
+                asks = not refusal_of(answer) and parse_settings(answer[0]).get(AUTH) != "no"
+            if asks:
+                text = f"the new certificates lack clientAuth, and {seat} still asks for certificates: it would reject them"
+                hint = 'deploy  auth_clients: "no"  with the old certificates first; then deploy the new ones'
+                raise PlanError("tls-usage", text, hint=hint)
 
     def outdated(self, seats: Iterable[Seat]) -> tuple[Seat, ...]:
         """The servers that do not present the certificate from `cluster.yml` for their host."""

@@ -114,10 +114,11 @@ def blueprint(
     site = replace(_site(spec, host, engine), sentinels=_sentinels(endpoints, processes))
     kernel = _kernel(spec) if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
-    trusted = site.paths.trusted(certificates.ca_name) if certificates is not None else ""
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
     running = [
-        _running(site, seat, at, process, trusted, peers) for seat, at in seats.items() for process in processes[seat]
+        _running(site, seat, at, process, certificates, peers)
+        for seat, at in seats.items()
+        for process in processes[seat]
     ]
     return Blueprint(
         cluster=spec.name,
@@ -174,7 +175,12 @@ def _sentinels(endpoints: Mapping[Seat, Endpoint], processes: Mapping[Seat, Sequ
 
 
 def _running(
-    site: Site, seat: Seat, at: Endpoint, process: Process, trusted: str, peers: Mapping[str, tuple[str, int]]
+    site: Site,
+    seat: Seat,
+    at: Endpoint,
+    process: Process,
+    certificates: Certificates | None,
+    peers: Mapping[str, tuple[str, int]],
 ) -> Running:
     """One process of a seat. The names of its files, directories and service contain the port on which it is ready."""
     paths, ports = site.paths, {purpose: at.port + distance for purpose, distance in process.ports.items()}
@@ -189,8 +195,9 @@ def _running(
         log="" if site.manager is ServiceManager.SYSTEMD else paths.log_of(port),
         notify=site.notify,
         hostname=site.host.hostname,
-        ca=trusted,
+        ca=paths.trusted(certificates.ca_name) if certificates is not None else "",
         certificate=paths.certificate,
+        dns_only=certificates is not None and site.host.name in certificates.dns_only,
         peers=peers,
     )
     instance = Instance(

@@ -181,6 +181,7 @@ def _common(site: Site) -> dict[str, object]:
         "notify": site.notify,
         "tls": spec.tls is not None,
         "tls_client": "",
+        "dns_certificates": spec.allows_dns_certificates,
         "tls_offset": spec.tls.port_offset if spec.tls is not None else 0,
         "bus_offset": spec.bus_offset,
         "closes_client_port": spec.tls is not None and spec.tls.closes_client_port,

@@ -31,12 +31,21 @@ class ShellProber:
 
     It calls `warn` for each host that could not try any port, with the reason. With TLS, `trust` is the directory of a
     host's certificates, and a port counts as reachable only if both sides accept each other's certificate.
+    With `by_address`, that certificate must have the address.
     """
 
     def __init__(
-        self, hosts: Sequence[HostSpec], addresses: Addresses, shell: Shell, warn: Warn, trust: str = ""
+        self,
+        hosts: Sequence[HostSpec],
+        addresses: Addresses,
+        shell: Shell,
+        warn: Warn,
+        trust: str = "",
+        *,
+        by_address: bool = True,
     ) -> None:
         self._trust = trust
+        self._by_address = by_address
         self._hosts = hosts
         self._addresses = addresses
         self._shell = shell
@@ -54,7 +63,7 @@ class ShellProber:
 
     def _from(self, host: HostSpec, targets: Mapping[Seat, Endpoint]) -> list[tuple[Seat, str]]:
         script, seconds = (
-            probe_script(targets.values(), self._trust),
+            probe_script(targets.values(), self._trust, by_address=self._by_address),
             probe_timeout(targets.values()),
         )
         try:
@@ -89,14 +98,14 @@ def pairs(
     )
 
 
-def probe_script(targets: Collection[Endpoint], trust: str = "") -> str:
+def probe_script(targets: Collection[Endpoint], trust: str = "", *, by_address: bool = True) -> str:
     """A script that tries to connect to the bus ports of `targets`.
 
     `trust` is the directory of the host's certificates; it is empty without TLS.
     """
     pairs = "\n".join(f"{at.host} {at.bus_port}" for at in dict.fromkeys(targets))
     settings = f"limit={CONNECT_SECONDS}\npatience={PATIENCE_SECONDS}\nat_once={AT_ONCE}\ntargets='{pairs}'\n"
-    settings += f"trust={shlex.quote(trust)}\n"
+    settings += f"trust={shlex.quote(trust)}\nby_address={'yes' if by_address else ''}\n"
     return settings + script_text("probe.sh")
 
 

@@ -2,7 +2,8 @@
 # Tries to open a TCP connection to each line of $targets (host and port), with the tools of this host. For each failure, prints
 # `closed`, host, port and reason, with tabs between them. Then prints `end`, or `no-means` if the host has no suitable tool.
 # $targets, $at_once, and $limit and $patience (seconds of the first and the second try) are set above this text. With $trust, a
-# directory with the host's certificates, both sides must also accept each other's certificate.
+# directory with the host's certificates, both sides must also accept each other's certificate. It must have the
+# address if $by_address is not empty.
 export LC_ALL=C
 if [ -n "$trust" ] && command -v openssl >/dev/null; then how=openssl
 elif command -v bash >/dev/null && bash -c ': 3<>/dev/null' 2>/dev/null; then how=bash
@@ -13,7 +14,7 @@ try() {
   case $how in
     openssl) # not TLS 1.3: with that, the server refuses a certificate only after the handshake
       case $1 in *:*) place=[$1]:$2 ;; *) place=$1:$2 ;; esac
-      heard=$(timeout "$limit" openssl s_client -no_tls1_3 -verify_return_error -verify_ip "$1" -connect "$place" \
+      heard=$(timeout "$limit" openssl s_client -no_tls1_3 -verify_return_error ${by_address:+-verify_ip "$1"} -connect "$place" \
         -CAfile "$trust/ca.crt" -cert "$trust/server.pem" -cert_chain "$trust/server.pem" -key "$trust/server.pem" \
         2>&1 </dev/null) && return
       code=$?
