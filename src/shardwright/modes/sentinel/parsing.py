@@ -88,7 +88,7 @@ def parse_server(at: Address, replies: Sequence[Reply]) -> ServerView:
         write_errors="errorstat_MISCONF" in info,
         unsaved=number(info, "rdb_changes_since_last_save"),
         saved=number(info, "rdb_last_save_time"),
-        links=frozenset((at[1], int(at[2])) for value in info.values() if (at := _LINK.match(value))),
+        links=frozenset((link[1], int(link[2])) for link in map(_LINK.match, info.values()) if link),
     )
 
 
