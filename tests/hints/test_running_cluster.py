@@ -40,6 +40,12 @@ def stop_a_replica(project: Project) -> None:
     wait_for(lambda: not project.all_answer())
 
 
+def edits_script_and_loses_inventory(project: Project) -> None:
+    script = project.directory / "deploy" / "cluster.py"
+    script.write_text(f"{script.read_text()}print('edited')\n")
+    project.file.with_name("inventory.py").unlink()
+
+
 def open_a_file(project: Project) -> None:
     project.found(f"{project.ports[0]}.conf").chmod(0o644)
 
@@ -147,7 +153,7 @@ SLOW = {
     ),
     "no inventory": Case(
         "inventory-not-ours",
-        lambda project: project.file.with_name("inventory.py").unlink(),
+        edits_script_and_loses_inventory,
         DEPLOY,
         "echo",
         Project.all_answer,
