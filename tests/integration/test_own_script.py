@@ -271,6 +271,14 @@ def test_a_dry_run_only_warns_of_what_an_earlier_call_supplies(bare):
     assert (after.code, answering(bare)) == (0, []), after
 
 
+def test_a_dry_run_only_warns_of_a_backup_that_an_earlier_operation_may_fetch(bare):
+    words = ("--dry", "--data", "from_backup=fetched")
+    alone = asking(bare, "deploy.py", *words)
+    after = asking(bare, write(bare, "later.py", 'server.shell("true")\ncluster()\n'), *words)
+    assert (error_codes(alone), alone.code != 0) == (["backups-unreadable"], True), alone
+    assert ("[backups-unreadable]" in after.out, after.code) == (True, 0), after
+
+
 def test_one_backup_is_not_restored_into_two_clusters(bare):
     (bare.directory / "other.yml").write_text(bare.spec().replace(bare.name, "other"))
     (bare.directory / "saved").mkdir()

@@ -125,11 +125,18 @@ def run(environment: Environment, request: Request, front_end: FrontEnd) -> Outc
         try:
             return run_stages(session, stages_of(request))
         except ShardwrightError as error:
-            verb = _ENDED_BY.get(error.code)
-            if not request.dry or verb not in front_end.earlier:
+            if not request.dry or not (earlier := _may_supply(error, front_end)):
                 raise
-            note = f"warning: unless the {verb} before it changes that, the run stops: {error.message} [{error.code}]"
+            note = f"warning: unless {earlier} before it changes that, the run stops: {error.message} [{error.code}]"
             return Outcome(notes=(note,), changed=True)
+
+
+def _may_supply(error: ShardwrightError, front_end: FrontEnd) -> str:
+    """What comes first and may remove the cause of a refusal; empty if nothing."""
+    verb = _ENDED_BY.get(error.code)
+    if verb in front_end.earlier:
+        return f"the {verb}"
+    return "an operation" if verb is Command.BACKUP and front_end.unsettled else ""  # it may fetch the backup
 
 
 def stages_of(request: Request) -> tuple[Stage, ...]:
