@@ -5,6 +5,7 @@ from __future__ import annotations
 import fnmatch
 import importlib.util
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ ROOT = Path(__file__).parents[3]
 PACKAGE = ROOT / "src" / "shardwright"
 
 
+@cache
 def collected() -> dict[str, set[str]]:
     spec = importlib.util.spec_from_file_location("code_collector", Path(__file__).parent / "code_collector.py")
     assert spec is not None
