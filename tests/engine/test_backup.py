@@ -197,6 +197,45 @@ def test_a_drill_proves_a_backup_in_a_cluster_that_is_gone_afterwards(
     assert not [p for p in Path("/proc").glob("[0-9]*/cwd") if str(tmp_path) in os.path.realpath(p)]
 
 
+def test_a_torn_newest_backup_fails_a_drill_and_is_named_by_a_restore(site: Site, folder: Path, tmp_path: Path) -> None:
+    good = Path(shutil.copytree(folder, tmp_path / "sets" / "source-20000101T000000Z-0000"))
+    torn = Path(shutil.copytree(folder, good.with_name(folder.name)))
+    (torn / "shard-2.rdb").write_bytes(b"")
+    made = json.loads((good / "manifest.json").read_text())["made"]
+    words = (str(site.directory), "--from", str(good.parent), "--reports", str(tmp_path / "reports"))
+    drilled = run("backup", "drill", *words)
+    assert (drilled.exit_code, "[backup-torn]" in drilled.stdout) == (1, True), drilled.output
+    previewed = run(*RESTORE, *words, "--allow", "overwrites-keys", "--dry")
+    assert previewed.exit_code == 0, previewed.output
+    assert [word for word in ("[backup-torn]", torn.name, made) if word not in previewed.stderr] == []
+    assert run(*advised("backup-torn", drilled.stdout, "shardwright").split()[1:]).exit_code == 0
+    assert "[backup-torn]" not in run(*RESTORE, *words, "--allow", "overwrites-keys", "--dry").stderr
+
+
+def test_the_last_backup_before_a_flush_stays_here_and_on_a_host(tmp_path: Path) -> None:
+    server = release_or_skip("redis", "7.0")
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD, binary=server) as made:
+        flushed, sets, there = Site(made, tmp_path, "flushed", 0), tmp_path / "sets", tmp_path / "there"
+        there.mkdir()
+        with (tmp_path / "cluster.yml").open("a") as spec:
+            spec.write(f"storage: [{{use: backup, path: {there}}}]\n")
+        flushed.clients().mset_nonatomic({f"key{n}": n for n in range(50)})
+        words = ("backup", str(tmp_path), "--to", str(sets), "--keep", "1", "--copy-to", str(there), "--via", "here")
+        assert "collapsed" not in run(*words).stderr
+        (full,) = sets.iterdir()
+        flushed.clients().flushall()
+        for _ in range(2):
+            done = run(*words)
+            assert (done.exit_code, "[backup-keys-collapsed]" in done.stderr) == (0, True), done.output
+    assert [(len([*place.iterdir()]), (place / full.name).is_dir()) for place in (sets, there)] == [(2, True)] * 2
+    drilled = run(
+        "backup", "drill", str(tmp_path), "--from", str(full), "--server", str(server), "--reports", str(tmp_path)
+    )
+    assert (drilled.exit_code, "50 keys" in drilled.stdout) == (0, True), drilled.output
+    assert run(*advised("backup-keys-collapsed", done.stderr, "shardwright").split()[1:]).exit_code == 0
+    assert not full.exists()
+
+
 @pytest.mark.parametrize("length", [75, 80, 200])
 def test_a_snapshot_is_read_in_a_temporary_directory_of_any_length(
     folder: Path, monkeypatch: pytest.MonkeyPatch, length: int

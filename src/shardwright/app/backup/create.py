@@ -22,13 +22,14 @@ from shardwright.app.backup.data_access import (
     unfinished_restore,
 )
 from shardwright.app.backup.local_engine import local_engine
-from shardwright.app.backup.second_copy import copy_backup, read_destination
+from shardwright.app.backup.second_copy import Retention, copy_backup, read_destination
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import UNANSWERED, ask, read_functions, read_info, read_loads
-from shardwright.backups.control.backup_directory import create_set, delete_old_sets, interrupted_set
+from shardwright.backups.control.backup_directory import create_set, delete_old_sets, interrupted_set, list_sets
 from shardwright.backups.control.copy_shard import NOT_SENT, ShardCopier
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.manifest import SPEC, USERS
+from shardwright.backups.retention import before_collapse, collapse_finding
 from shardwright.backups.sources import copy_step
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot
@@ -110,22 +111,35 @@ def save_set(session: Session) -> tuple[Path, BackupSet]:
             if not (resumed or (full and any(folder.glob("*.rdb*")))):
                 shutil.rmtree(folder, ignore_errors=True)
             raise
+        spared = _sets_to_spare(session, folder, backup)
         if second is None:
-            _keep_newest(folder, cluster, request.keep, context)
+            _keep_newest(folder, cluster, request.keep, spared, context)
             return folder, backup
     with session.context() as context:  # a slow copy must not block deploys
-        copy_backup(spec, folder, backup, second, request.keep, context)
+        copy_backup(spec, folder, backup, second, Retention(request.keep, [old.name for old in spared]), context)
         try:
             with session.locked():
-                _keep_newest(folder, cluster, request.keep, context)
+                _keep_newest(folder, cluster, request.keep, spared, context)
         except PlanError as error:
             session.warn(f"no old backup was deleted: {error.message}")
     return folder, backup
 
 
-def _keep_newest(folder: Path, cluster: str, keep: int | None, context: RunContext) -> None:
+def _sets_to_spare(session: Session, folder: Path, newest: BackupSet) -> list[Path]:
+    """Return the last sets before a collapse of keys, and warn of them: once, or whenever `keep` would delete sets."""
+    rows = [(path, old) for path, old in list_sets(folder.parent) if old and old.cluster == newest.cluster]
+    earlier = [(path, old) for path, old in rows if path != folder]
+    precious = before_collapse([*(old for _, old in earlier), newest])
+    spared = [(path, old) for path, old in earlier[0 if session.request.keep else -1 :] if old in precious]
+    for path, old in spared:
+        found = collapse_finding(path, old, newest)
+        session.warn(f"{found.message} [{found.code}]\n  hint: {found.hint}")
+    return [path for path, _ in spared]
+
+
+def _keep_newest(folder: Path, cluster: str, keep: int | None, spared: Sequence[Path], context: RunContext) -> None:
     """Delete old sets. The caller holds the lock, because a backup that is still running looks like an interrupted one."""
-    for old in delete_old_sets(folder, cluster, keep) if keep is not None else ():
+    for old in delete_old_sets(folder, cluster, keep, spared) if keep is not None else ():
         context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
 
 

@@ -11,15 +11,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.backup.local_engine import local_engine, product_of
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
 from shardwright.app.restore.keys import open_backup, restore
 from shardwright.app.run import Outcome, run_stages
 from shardwright.app.session import Session
-from shardwright.backups.control.backup_directory import find_set
+from shardwright.backups.control.backup_directory import find_set, newer_torn_set
 from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
+from shardwright.backups.retention import torn_finding
 from shardwright.model.backup import BackupSet
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
@@ -30,7 +31,7 @@ from shardwright.spec.load import loads
 
 SPEC = """\
 name: {name}
-engine: bundled
+engine: {engine}
 shards: {shards}
 replicas: 0
 spread: none
@@ -52,6 +53,8 @@ def drill_backup(environment: Environment, place: Path, request: Request, progre
     with recorded_drill(environment.spec, place) as measured:
         source = open_backup(find_set(place, environment.spec.name), request)
         backup = source.backup
+        torn = newer_torn_set(place, source.folder, environment.spec.name)
+        passed_over = [torn_finding(torn, backup)] if torn else []
         with local_engine(request.server) as program, _throw_away_cluster(program, backup, environment) as made:
 
             def restore_and_verify(session: Session) -> None:
@@ -63,7 +66,7 @@ def drill_backup(environment: Environment, place: Path, request: Request, progre
                     took = duration(measured.seconds)
                     text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
                     restored = Finding("restored", Severity.INFO, backup.cluster, text)
-                    session.proof = session.mode.verify(context, extra_findings=(restored,))
+                    session.proof = session.mode.verify(context, extra_findings=(restored, *passed_over))
 
             outcome = run_stages(Session(made, HostsPlatform(), request, progress), (restore_and_verify,))
         measured.report = outcome.report
@@ -76,7 +79,9 @@ def _throw_away_cluster(program: Path, backup: BackupSet, environment: Environme
     password, ports = secrets.token_hex(32), free_ports(max(3, len(backup.shards)))
     databases = max(shard.databases for shard in backup.shards)
     named = ", ".join(map(str, ports))
-    text = SPEC.format(name=environment.spec.name, shards=len(ports), address=ADDRESS, ports=named)
+    text = SPEC.format(
+        name=environment.spec.name, engine=product_of(program), shards=len(ports), address=ADDRESS, ports=named
+    )
     spec, _ = loads(text, env={"PASSWORD": password})
     with (
         TemporaryDirectory(prefix="shardwright-") as directory,

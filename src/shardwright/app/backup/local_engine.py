@@ -40,3 +40,16 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
             text = f"the bundled engine does not run on this machine: {done.stderr.strip()}"
             raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
         yield target / facts.server
+
+
+def product_of(program: Path) -> str:
+    """Return ``redis`` or ``valkey``, as the server's binary says.
+
+    Raises:
+        ApplyError: ``local-engine-failed``.
+    """
+    try:
+        said = subprocess.run([program, "--version"], capture_output=True, timeout=SECONDS, check=False).stdout
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise ApplyError("local-engine-failed", f"{program} does not run: {error}", hint=_OWN_SERVER) from error
+    return "redis" if said.startswith(b"Redis") else "valkey"

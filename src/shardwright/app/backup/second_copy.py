@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
@@ -45,6 +46,14 @@ class Destination:
         return f"{what} on {self.host.name}" if self.host else what
 
 
+@dataclass(frozen=True, slots=True)
+class Retention:
+    """Which sets stay in a directory of a host: the newest `count` (None: all), and those with the `spared` names."""
+
+    count: int | None
+    spared: Sequence[str]
+
+
 def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | None:
     """Check the options; None if there is no copy. Contacts no host: one that is down must not prevent the backup.
 
@@ -73,9 +82,9 @@ def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | N
 
 
 def copy_backup(
-    spec: ClusterSpec, folder: Path, backup: BackupSet, to: Destination, keep: int | None, context: RunContext
+    spec: ClusterSpec, folder: Path, backup: BackupSet, to: Destination, keep: Retention, context: RunContext
 ) -> None:
-    """Copy a complete set. `keep` is the number of sets that stay in a directory of a host; None: all.
+    """Copy a complete set.
 
     Raises:
         ShardwrightError: see `programs.run` and `send_set`.
@@ -94,7 +103,7 @@ def copy_backup(
 
 
 def _through_host(
-    spec: ClusterSpec, folder: Path, backup: BackupSet, to: Destination, keep: int | None, context: RunContext
+    spec: ClusterSpec, folder: Path, backup: BackupSet, to: Destination, keep: Retention, context: RunContext
 ) -> None:
     assert to.host is not None
     sums = {shard.file: shard.sha256 for shard in backup.shards} | dict(backup.files)
@@ -109,7 +118,8 @@ def _through_host(
         "SW_KIB": str(backup.size // 1024 + 1),
         "SW_DIRECTORY": "" if to.program else to.place,
         "SW_MOUNT": next((m.target for m in spec.mounts if PurePosixPath(to.place).is_relative_to(m.target)), ""),
-        "SW_KEEP": str(keep or ""),
+        "SW_KEEP": str(keep.count or ""),
+        "SW_SPARED": "/".join(keep.spared),
         "SW_PROGRAM": to.program,
         "SW_COMMANDS": "\n".join(f"limited {seconds:.0f} {to.program} {line}" for line in lines),
     }

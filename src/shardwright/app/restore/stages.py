@@ -8,8 +8,9 @@ from shardwright.app import deploy
 from shardwright.app.request import Into, Request
 from shardwright.app.restore import keys, lost_shards, rebuild
 from shardwright.app.session import Session, Stage
-from shardwright.backups.control.backup_directory import find_set
+from shardwright.backups.control.backup_directory import find_set, newer_torn_set
 from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.retention import torn_finding
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
@@ -36,7 +37,12 @@ def _backup(session: Session) -> SetReader:
     """Choose the backup, and check its files."""
     place = session.request.from_backup
     assert place is not None
-    return keys.open_backup(find_set(place, session.environment.spec.name), session.request)
+    cluster = session.environment.spec.name
+    source = keys.open_backup(find_set(place, cluster), session.request)
+    if torn := newer_torn_set(place, source.folder, cluster):
+        finding = torn_finding(torn, source.backup)
+        session.warn(f"{finding.message} [{finding.code}]")
+    return source
 
 
 def _require_consent(session: Session, code: str, text: str) -> None:

@@ -6,7 +6,7 @@ import glob
 import hashlib
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
@@ -112,13 +112,14 @@ def _require_set(folder: Path) -> None:
         raise ApplyError("backup-not-deleted", text, hint=hint) from error
 
 
-def delete_old_sets(newest: Path, cluster: str, keep: int) -> tuple[Path, ...]:
+def delete_old_sets(newest: Path, cluster: str, keep: int, spared: Collection[Path] = ()) -> tuple[Path, ...]:
     """Delete all but the newest `keep` sets of `cluster`, and all interrupted ones. No other backup of it may run.
 
     Args:
         newest: the folder of a good set, which stays.
         cluster: the cluster's name.
         keep: how many sets stay; at least 1.
+        spared: folders that stay, however old they are.
 
     Returns:
         The folders that were deleted.
@@ -131,7 +132,7 @@ def delete_old_sets(newest: Path, cluster: str, keep: int) -> tuple[Path, ...]:
     interrupted = [folder for folder, backup in others if backup is None and _RUN_ID.sub("", folder.name) == cluster]
     with writing(newest.parent):  # a set with a manifest may be good, even if this run can't read it
         interrupted = [folder for folder in interrupted if MANIFEST not in os.listdir(folder)]
-    old = (*interrupted, *complete[: max(0, len(complete) + 1 - keep)])
+    old = (*interrupted, *(folder for folder in complete[: max(0, len(complete) + 1 - keep)] if folder not in spared))
     for folder in old:
         delete_set(folder)
     return old
@@ -169,6 +170,14 @@ def find_set(place: Path, cluster: str) -> Path:
         hint = f"see what is there: shardwright backup list {place}"
         raise PlanError("backup-incomplete", f"{place} holds no complete backup of {cluster}", hint=hint)
     return found[-1]
+
+
+def newer_torn_set(place: Path, chosen: Path, cluster: str) -> Path | None:
+    """Return the newest set that `find_set` has passed over for `chosen`. One without a manifest may still be running."""
+    if place == chosen:
+        return None
+    unusable = [folder for folder, backup in list_sets(place) if backup is None and os.path.exists(folder / MANIFEST)]
+    return max((f for f in unusable if _RUN_ID.sub("", f.name) == cluster and f.name > chosen.name), default=None)
 
 
 def list_sets(directory: Path) -> list[tuple[Path, BackupSet | None]]:

@@ -4,6 +4,7 @@
 #
 # SW_CLUSTER, SW_NAME: the names of the cluster and the set. SW_SUMS: for sha256sum -c. SW_KIB: the set's size.
 # SW_DIRECTORY: the directory for backups. SW_MOUNT: its mount point, or empty. SW_KEEP: how many sets stay, or empty.
+# SW_SPARED: names of older sets that stay, too, with / between them.
 # SW_PROGRAM: restic or rclone. SW_COMMANDS: its command lines, which use $set. SELF: this script.
 
 fail() {
@@ -39,6 +40,7 @@ delete_old_sets() { # those that are older than the SW_KEEP newest whole ones
   printf '%s\n' "$SW_CLUSTER"-????????T??????Z-???? | sort -r | while read -r old; do
     if [ "$old" = "$SW_NAME" ] || [ -L "$old" ] || [ ! -d "$old" ]; then continue; fi
     if [ "$left" -le 0 ]; then
+      case /$SW_SPARED/ in */"$old"/*) continue ;; esac
       delete_set "$old" || fail "the copy is in place, but the older $old can't be deleted"
     elif is_whole "$old"; then
       left=$((left - 1))
