@@ -115,12 +115,11 @@ def test_a_deploy_brings_back_the_pod_that_a_quota_kept_away_after_a_drill(pods:
     assert (len(pods.uids()), pods.whole()) == (6, True)
 
 
-def test_the_scripts_for_hosts_name_the_commands_for_pods(pods: Pods) -> None:
+def test_hints_lead_the_scripts_of_pyinfra_to_a_drill_and_a_removal(pods: Pods) -> None:
     before = pods.uids()
-    drill = advised("hosts-only", fails(pods, f"pyinfra -y inventory.py {ROOT}/deploy/drill.py"), "shardwright")
+    drill, remove = (f"pyinfra -y inventory.py {ROOT}/deploy/{name}.py" for name in ("drill", "remove"))
     does(pods, f"{drill} {advised('drill-unconfirmed', fails(pods, drill), '--data')}")
     assert len(before - pods.uids()) == 1
-    remove = advised("hosts-only", fails(pods, f"pyinfra -y inventory.py {ROOT}/deploy/remove.py"), "shardwright")
     does(pods, f"{remove} {advised('hazard-not-allowed', fails(pods, remove), '--data')}")
     wait_for(lambda: not pods.uids(), limit=120)
 

@@ -220,8 +220,8 @@ def _runs(pod: PodState | None, old: str) -> bool:
 def _not_running(reasons: Mapping[str, tuple[str, str]], wanted: int, waited: float, namespace: str) -> ApplyError:
     lines = [f"- {name}: {reason or 'starting'}: {words or 'no details'}" for name, (reason, words) in reasons.items()]
     text = "\n".join(lines)
-    known = HOPELESS | SLOW
-    pod, reason = next(((pod, why) for pod, (why, _) in reasons.items() if why in known), (next(iter(reasons)), ""))
+    known = ((pod, why) for kind in (HOPELESS, SLOW) for pod, (why, _) in reasons.items() if why in kind)
+    pod, reason = next(known, (next(iter(reasons)), ""))  # a slow pod may be well; a hopeless one has ended the wait
     hint = remedy(reason, namespace, pod)
     message = f"{len(reasons)} of {wanted} pods do not run after {waited:.0f} s:\n{text}"
     return ApplyError("pods-not-running", message, hint=f"{hint}; then deploy again: it continues from here")
