@@ -220,4 +220,4 @@ def test_an_nfs_server_goes_away_and_later_loses_its_export(lab: Lab, nfs: NfsSe
         said = succeed(site, f"restore . --from sets --allow kills-primary,adopts-mount,{allow}")
         assert TOOK.search(said)
         assert_back(host, 3, KEYS)
-        wait_for(lambda: any(b"key-599" in f.read_bytes() for f in export.rglob("*.aof")), "it is on the export", 60)
+        wait_for(lambda: any(b"key-599" in f.read_bytes() for f in export.rglob("*.aof.*")), "it is on the export", 60)
