@@ -163,7 +163,7 @@ class PodWait:
                 claims = (f"data-{name}",) if reason else ()
                 about = (*claims, pods[name].uid) if name in pods else (name.rpartition("-")[0],)
                 told = [said[one] for one in about if one in said and said[one][0] in SLOW | HOPELESS]
-                found[name] = told[0] if told else found[name]
+                found[name] = _with_node(*told[0], pods.get(name)) if told else found[name]
         return found
 
     def _replace(
@@ -200,9 +200,12 @@ def _why(pod: PodState | None) -> tuple[str, str]:
         return "Terminating", f"it has not ended on node {pod.node}"
     if pod.running and pod.stopped:
         return pod.stopped[0].reason, f"its {pod.stopped[0].name} does not run. {pod.stopped[0].words}".strip()
-    if "Image" in pod.reason:  # other nodes may have it, and the kubelet does not name its own
-        return pod.reason, f"{pod.words}, on node {pod.node}"
-    return pod.reason, pod.words
+    return _with_node(pod.reason, pod.words, pod)
+
+
+def _with_node(reason: str, words: str, pod: PodState | None) -> tuple[str, str]:
+    """Name the node that lacks an image: other nodes may have it, and the kubelet does not name its own."""
+    return reason, f"{words}, on node {pod.node}" if "Image" in reason and pod is not None and pod.node else words
 
 
 def _is_stuck(pod: PodState, reason: str) -> bool:
