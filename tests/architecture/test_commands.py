@@ -38,7 +38,7 @@ WRITES = {
 }
 READS = {
     "ACL": {"LIST", "WHOAMI"},
-    "CLIENT": {"LIST"},
+    "CLIENT": {"LIST", "NO-TOUCH"},
     "CLUSTER": {"COUNTKEYSINSLOT", "GETKEYSINSLOT", "GETSLOTMIGRATIONS", "INFO", "LINKS", "MYID", "NODES", "SHARDS"},
     "CONFIG": {"GET"},
     "MEMORY": {"USAGE"},

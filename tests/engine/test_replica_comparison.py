@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager
 import pytest
 import redis
 from tests.kit.environments import CANARY, client
+from tests.kit.hints import advised
 from tests.kit.local_cluster import claimed
 from tests.kit.ports import block
 from tests.kit.releases import each_release, release_or_skip
@@ -178,6 +179,15 @@ def verify_deep(local):
     return done.code, {int(row["subject"].rpartition(":")[2]): row["code"] for row in rows}
 
 
+def compare_after_a_slot_has_moved(local, primaries):
+    source, target = primaries[:2]
+    slot = next(int(node["slots"][0][0]) for node in source.cluster("nodes").values() if "myself" in node["flags"])
+    source.execute_command("CLUSTER", "SETSLOT", slot, "MIGRATING", target.execute_command("CLUSTER", "MYID"))
+    advice = advised("replica-uncompared", local.shardwright("verify", ".", "--deep").out, "shardwright")
+    source.execute_command("CLUSTER", "SETSLOT", slot, "STABLE")
+    assert local.shardwright(*advice.split()[1:]).code == 0
+
+
 @pytest.mark.parametrize(
     ("mode", "repair"),
     [
@@ -201,6 +211,9 @@ def test_the_command_finds_a_replica_without_keys_and_its_advice_repairs_it(tmp_
         replicas = [port for port, server in servers.items() if server.info("replication")["role"] == "slave"]
         equal = dict.fromkeys(replicas, "replica-equal")
         assert verify_deep(local) == (0, equal)
+
+        if not repair:
+            compare_after_a_slot_has_moved(local, [servers[port] for port in servers if port not in replicas])
 
         damaged = servers[replicas[0]]
         keys = damaged.dbsize()

@@ -22,6 +22,7 @@ from redis.retry import Retry
 from redis.sentinel import Sentinel
 from tests.kit.certificates import BOTH, SAVED, Authority, expiring, served_chain
 from tests.kit.environments import CANARY, Result
+from tests.kit.hints import advised
 from tests.kit.local_cluster import Local
 from tests.kit.metrics import EXPORTER, scrape
 from tests.kit.ports import block
@@ -330,5 +331,9 @@ def test_a_guard_that_servers_refuse_is_not_proved(tmp_path: Path, sentinels: bo
         guard.write_text(guard.read_text().replace('-cert_chain "$config_root/server.pem"', ""))
         for result in (site.shardwright("verify", "."), site.run("verify")):
             assert (result.code, "[guard-tls-refused]" in result.out) == (1, True), result
-        site.deploy()
-        assert site.servers() == processes
+        assert site.shardwright(*advised("guard-tls-refused", result.out, "shardwright").split()[1:]).code == 0
+        guard.unlink()
+        advice = advised("guard-not-tried", site.shardwright("verify", ".").out, "shardwright")
+        assert site.shardwright(*advice.split()[1:]).code == 0
+        result = site.shardwright("verify", ".")
+        assert (result.code, "[guard-" in result.out, site.servers()) == (0, False, processes), result
