@@ -168,11 +168,11 @@ def test_the_playbook_that_init_prints_is_in_the_wheel(me: Newcomer) -> None:
         text = spec.read_text().replace("7000, 7001, 7002, 7003, 7004, 7005", ", ".join(map(str, ports)))
         spec.write_text(re.sub(r"(?m)^security:.*\n", "", text) + "security: {password: {env: CACHE_PASSWORD}}\n")
         (me.folder / "vault.yml").write_text(json.dumps({"cache_password": PASSWORD}))
-        code, said = me.types(f"{ansible} {command} --check -e @vault.yml")
+        code, said = me.types(f"{ansible} {command} --check --diff -e @vault.yml")
         assert (code, f"start local:{ports[0]}" in said, PASSWORD in said) == (0, True, False), said
         own = {"hosts": "all", "gather_facts": False, "environment": {"CACHE_PASSWORD": PASSWORD}}
         (me.folder / "own.yml").write_text(json.dumps([own | {"roles": ["shardwright.deploy.deploy"]}]))
-        code, said = me.types(f"{ansible} {command.replace('shardwright.deploy.site', 'own.yml')} --check -vvv")
+        code, said = me.types(f"{ansible} {command.replace('shardwright.deploy.site', 'own.yml')} --check --diff -vvv")
         assert (code, f"start local:{ports[0]}" in said, PASSWORD in said) == (0, True, False), said
 
 
