@@ -130,7 +130,8 @@ def _sets_to_spare(session: Session, folder: Path, newest: BackupSet) -> list[Pa
     rows = [(path, old) for path, old in list_sets(folder.parent) if old and old.cluster == newest.cluster]
     earlier = [(path, old) for path, old in rows if path != folder]
     precious = before_collapse([*(old for _, old in earlier), newest])
-    spared = [(path, old) for path, old in earlier[0 if session.request.keep else -1 :] if old in precious]
+    candidates = earlier if session.request.keep else earlier[-1:]
+    spared = [(path, old) for path, old in candidates if old in precious]
     for path, old in spared:
         found = collapse_finding(path, old, newest)
         session.warn(f"{found.message} [{found.code}]\n  hint: {found.hint}")

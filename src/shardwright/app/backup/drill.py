@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app.backup.local_engine import local_engine, product_of
+from shardwright.app.backup.local_engine import local_engine, product_of_program
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
@@ -80,7 +80,7 @@ def _throw_away_cluster(program: Path, backup: BackupSet, environment: Environme
     databases = max(shard.databases for shard in backup.shards)
     named = ", ".join(map(str, ports))
     text = SPEC.format(
-        name=environment.spec.name, engine=product_of(program), shards=len(ports), address=ADDRESS, ports=named
+        name=environment.spec.name, engine=product_of_program(program), shards=len(ports), address=ADDRESS, ports=named
     )
     spec, _ = loads(text, env={"PASSWORD": password})
     with (

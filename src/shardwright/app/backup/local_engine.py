@@ -42,7 +42,7 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
         yield target / facts.server
 
 
-def product_of(program: Path) -> str:
+def product_of_program(program: Path) -> str:
     """Return ``redis`` or ``valkey``, as the server's binary says.
 
     Raises:
