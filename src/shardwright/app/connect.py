@@ -10,9 +10,10 @@ from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint, host_port
+from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
-from shardwright.spec.model import UserSpec
+from shardwright.spec.model import KubernetesSpec, UserSpec
 from shardwright.spec.tls_model import CLIENT, AuthClients
 
 
@@ -71,6 +72,26 @@ def client_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
     )
 
 
+def proxy_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
+    """Return where clients without Sentinel support connect; empty without `haproxy`.
+
+    Raises:
+        ObservationError: the platform does not know an address.
+    """
+    spec, seats = environment.spec, environment.servers.nodes
+    if spec.haproxy is None:
+        return ()
+    if spec.kubernetes is not None:
+        service = Endpoint(_service_name(spec.name, spec.kubernetes), spec.kubernetes.port, 0, by_name=True)
+        return (ClientEndpoint(replace(seats[0], name=spec.name), service),)
+    proxies = []
+    for seat in seats:
+        server = environment.addresses.endpoint(seat)
+        proxy = Endpoint(spec.haproxy.address(server.host), server.port + spec.haproxy.port_offset, 0)
+        proxies.append(ClientEndpoint(beside(seat, "haproxy"), proxy))
+    return tuple(proxies)
+
+
 def client_addresses(environment: Environment) -> tuple[tuple[str, int], ...]:
     """Return host and port of the servers that clients connect to first, from the spec alone.
 
@@ -85,8 +106,11 @@ def client_addresses(environment: Environment) -> tuple[tuple[str, int], ...]:
         )
     processes = next(iter(environment.mode.processes.values()))
     distance = next((process.ports["client"] for process in processes if process.name == "sentinel"), 0)
-    namespace = spec.kubernetes.namespace
-    return ((f"{spec.name}.{namespace}.svc" if namespace else spec.name, spec.kubernetes.port + distance),)
+    return ((_service_name(spec.name, spec.kubernetes), spec.kubernetes.port + distance),)
+
+
+def _service_name(name: str, kubernetes: KubernetesSpec) -> str:
+    return f"{name}.{kubernetes.namespace}.svc" if kubernetes.namespace else name
 
 
 def client_urls(environment: Environment) -> tuple[str, ...]:

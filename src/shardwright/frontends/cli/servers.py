@@ -14,7 +14,9 @@ import click
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 
 if TYPE_CHECKING:
+    from shardwright.app.connect import ClientEndpoint
     from shardwright.app.session import Session
+    from shardwright.model.secret import Secret
 
 
 @contextmanager
@@ -52,33 +54,58 @@ def status(environment: str, as_json: bool) -> None:
 @click.command()
 @environment_argument
 @click.option("--user", "name", default="default", metavar="NAME", help="Print the URLs for this user.")
-@click.option("--password", "reveal", is_flag=True, help="Include the password in the URLs, in clear text.")
+@click.option("--password", "reveal", is_flag=True, help="Include the password, in clear text.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @exits_with_code
 def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
-    """Print the URL of each server. A client that supports Redis Cluster needs one or several of them."""
-    from shardwright.app.connect import client_endpoints, client_of, tls_files
+    """Print what clients need: the URL of each node of a cluster, or of each Sentinel and the primary's name."""
+    from shardwright.app.connect import client_endpoints, client_of, proxy_endpoints, tls_files
 
     with _session(environment, passwords=reveal) as session:
-        user, found = client_of(session.environment, name), client_endpoints(session.environment)
+        spec, user = session.environment.spec, client_of(session.environment, name)
+        servers, proxies = client_endpoints(session.environment), proxy_endpoints(session.environment)
         files = tls_files(session.environment)
     password = user.password if reveal else None
     if as_json:
-        servers = [
-            {"server": str(d.seat), "host": d.endpoint.host, "port": d.port, "url": d.url(name, password)}
-            for d in found
-        ]
-        needed = {"password_needed": user.password is not None, **files}
-        click.echo(json.dumps({"servers": servers, **needed}, indent=2))
+        document = {
+            "mode": spec.mode.value,
+            "primary_name": spec.sentinel.primary_name if spec.sentinel is not None else None,
+            "servers": [_endpoint_json(server, name, password) for server in servers],
+            "proxies": [_endpoint_json(proxy, name, password) for proxy in proxies],
+            "user": name,
+            "password": password.reveal() if password is not None else None,
+            "password_needed": user.password is not None,
+            "tls": spec.tls is not None,
+            **files,
+        }
+        click.echo(json.dumps(document, indent=2))
         return
-    for door in found:
-        click.echo(door.url(name, password))
+    for server in servers:
+        click.echo(server.url(name, password))
+    if spec.sentinel is not None:
+        click.echo(f"these are Sentinels: clients ask them for the primary {spec.sentinel.primary_name}", err=True)
+        needs = [*(["the login"] if user.password is not None else []), *(["TLS"] if spec.tls is not None else [])]
+        if needs:
+            click.echo(f"clients need {' and '.join(needs)} twice: for the Sentinels, and for the servers", err=True)
+    if proxies:
+        urls = " ".join(proxy.url(name, password) for proxy in proxies)
+        click.echo(f"clients without Sentinel support connect to haproxy: {urls}", err=True)
     if user.password is not None and not reveal:
         click.echo("clients need the password of cluster.yml; --password prints it", err=True)
     if "ca" in files:
         click.echo(f"clients must trust the CA in {files['ca']}", err=True)
     if "certificate" in files:
         click.echo(f"clients must show a certificate of that CA, such as {files['certificate']}", err=True)
+
+
+def _endpoint_json(place: ClientEndpoint, user: str, password: Secret | None) -> dict[str, object]:
+    return {
+        "server": str(place.seat),
+        "host": place.endpoint.host,
+        "port": place.port,
+        "tls": place.encrypted,
+        "url": place.url(user, password),
+    }
 
 
 @click.command()
