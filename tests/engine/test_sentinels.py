@@ -190,13 +190,15 @@ def give_users(machine: Machine) -> None:
     assert not any(logs_in("127.0.0.1", port, PASSWORD) for port in machine.running)
 
 
-@releases("redis-7.0")
+@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0"))
 def test_an_open_deployment_gets_a_password_and_then_users(machine: Machine) -> None:
     give_users(machine)
     shop = {"username": "shop", "password": WORDS["shop"]}
     client = redis.Sentinel([("127.0.0.1", port) for port in machine.sentinel_ports], sentinel_kwargs=shop, **shop)
     assert client.master_for("cache").set("shop:1", "sold")
-    for command in ("SENTINEL FAILOVER cache", "SENTINEL CONFIG GET *", "PUBLISH __sentinel__:hello x", "ACL LIST"):
+    assert client.sentinels[0].execute_command("CLIENT TRACKING OFF")
+    harmful = ("SENTINEL FAILOVER cache", "SENTINEL CONFIG GET *", "PUBLISH __sentinel__:hello x", "ACL LIST")
+    for command in (*harmful, "CLIENT KILL ID 1", "CLIENT PAUSE 1", "CLIENT LIST"):
         with pytest.raises(redis.exceptions.NoPermissionError):
             client.sentinels[0].execute_command(*command.split())
     assert machine.deploy()["changed"] == "False"

@@ -22,11 +22,16 @@ EXPORTER_RULES = (
 """What exporters and proxies need of a Sentinel. Sentinels reject the rules of servers, because they lack most commands."""
 CLIENT_RULES = (
     "&*",
+    *("+@connection", "-@admin", "-@dangerous"),
     *EXPORTER_RULES,
-    *("+ping", "+role", "+sentinel|master", "+sentinel|replicas"),
+    *("+role", "+sentinel|master", "+sentinel|replicas"),
     *("+subscribe", "+psubscribe", "+unsubscribe", "+punsubscribe"),
 )
-"""What clients need to find the primary and to hear of failovers. Not PUBLISH: it can announce another primary."""
+"""What clients need to find the primary and to hear of failovers. Not PUBLISH: it can announce another primary.
+
+Libraries begin each connection with commands such as CLIENT SETINFO and CLIENT TRACKING. These are allowed by their
+category, because Redis 7.0 does not start with a rule for a command that it lacks.
+"""
 _ALL = ("~*", "&*", "+@all")
 _RULES = {Role.OPERATOR: _ALL, Role.SENTINEL: _ALL, Role.EXPORTER: EXPORTER_RULES, Role.NONE: ()}
 _COMMANDS = frozenset(

@@ -1,0 +1,128 @@
+"""Client libraries of five languages, each with a small program that uses it as an application does.
+
+A program reads the output of ``shardwright connect --json --password`` on stdin, and sets no option but addresses,
+login and CA. Its arguments are a library, a verb and keys. It prints the value of each key:
+
+    write     sets each key to the library's name, then reads it
+    read      reads from the primaries
+    replica   reads from the replicas, with the library's option for that
+
+Libraries are installed once, in the user's cache. If a tool is missing or a download fails, the test is skipped with the
+reason.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from tests.kit.releases import CACHE
+
+from shardwright.errors import ApplyError
+from shardwright.platforms.hosts.bundle.apt import Apt, own_mirrors
+
+HERE = Path(__file__).parent
+NPM_PACKAGES = {"ioredis": "ioredis@6.2.0", "node-redis": "redis@6.4.0"}
+RUBY_SUITE = "trixie"
+"""The Debian release whose gems are used: redis-client 0.22 and redis-cluster-client 0.10."""
+RUBY_PACKAGES = ("ruby-redis-client", "ruby-redis-cluster-client", "ruby-connection-pool")
+INSTALL_LIMIT = 900
+
+
+@dataclass(frozen=True)
+class Language:
+    """The tools and source files of a program, how to install it in a directory, and its command line there."""
+
+    tools: tuple[str, ...]
+    sources: tuple[str, ...]
+    install: Callable[[Path], None]
+    command: Callable[[Path], list[str]]
+    versions: str = ""
+
+
+def _download(directory: Path, *words: str) -> None:
+    done = subprocess.run(words, cwd=directory, capture_output=True, text=True, timeout=INSTALL_LIMIT, check=False)
+    if done.returncode:
+        pytest.skip(f"{words[0]} could not download the libraries: {(done.stdout + done.stderr)[-300:]}")
+
+
+def _build(directory: Path, *words: str) -> None:
+    subprocess.run(words, cwd=directory, timeout=INSTALL_LIMIT, check=True)
+
+
+def _node(package: str) -> Language:
+    def install(directory: Path) -> None:
+        _download(directory, "npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", package)
+
+    return Language(("node", "npm"), ("client.js",), install, lambda at: ["node", f"{at}/client.js"], package)
+
+
+def _install_go(directory: Path) -> None:
+    _download(directory, "go", "mod", "tidy")
+    _build(directory, "go", "build", "-buildvcs=false", "-o", "client", ".")
+
+
+def _install_java(directory: Path) -> None:
+    _download(directory, "mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib")
+    _build(directory, "javac", "-cp", "lib/*", "Client.java")
+
+
+def _install_ruby(directory: Path) -> None:
+    with tempfile.TemporaryDirectory() as lists:
+        try:
+            apt = Apt(Path(lists), own_mirrors(), RUBY_SUITE, "x86_64", allow_expired=True)
+            apt.update()
+            packages = apt.download(*RUBY_PACKAGES)
+        except ApplyError as error:
+            pytest.skip(f"no gems of Debian's {RUBY_SUITE} here: {error.message[:200]}")
+        for package in packages:
+            _build(directory, "dpkg-deb", "--extract", str(package), ".")
+
+
+def _ruby(directory: Path) -> list[str]:
+    gems = (f"-I{path}" for path in directory.glob("usr/share/rubygems-integration/all/gems/*/lib"))
+    return ["ruby", *gems, f"{directory}/client.rb"]
+
+
+def _java(directory: Path) -> list[str]:
+    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{directory}:{directory}/lib/*", "Client"]
+
+
+_GO = Language(("go",), ("go/go.mod", "go/main.go"), _install_go, lambda at: [f"{at}/client"])
+_JAVA = Language(("java", "javac", "mvn"), ("java/pom.xml", "java/Client.java"), _install_java, _java)
+LIBRARIES = {
+    "redis-py": Language((), ("client.py",), lambda _: None, lambda at: [sys.executable, f"{at}/client.py"]),
+    **{name: _node(package) for name, package in NPM_PACKAGES.items()},
+    "go-redis": _GO,
+    "valkey-go": _GO,
+    "jedis": _JAVA,
+    "lettuce": _JAVA,
+    "redis-client": Language(("ruby", "dpkg-deb"), ("client.rb",), _install_ruby, _ruby, RUBY_SUITE),
+}
+
+
+def program(library: str) -> list[str]:
+    """The command line of a library's program, without verb and keys. Installs it if the cache lacks it."""
+    language = LIBRARIES[library]
+    if missing := [tool for tool in language.tools if not shutil.which(tool)]:
+        pytest.skip(f"{library} needs {', '.join(missing)}")
+    sources = [HERE / name for name in language.sources]
+    digest = hashlib.sha256(b"".join((language.versions.encode(), *(file.read_bytes() for file in sources))))
+    directory = CACHE / "clients" / digest.hexdigest()[:16]
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (directory / "installed").exists():
+            for file in sources:
+                shutil.copy(file, directory)
+            language.install(directory)
+            (directory / "installed").touch()
+    return [*language.command(directory), library]

@@ -1,0 +1,8 @@
+module client
+
+go 1.26.0
+
+require (
+	github.com/redis/go-redis/v9 v9.24.1
+	github.com/valkey-io/valkey-go v1.0.80
+)
