@@ -31,6 +31,7 @@ CONSENTS = frozenset(
         "moves-most-slots",
         "opens-foreign-data",
         "overwrites-keys",
+        "overwrites-primary",
         "pauses-writes",
         "refuses-clients",
         "refuses-writes",

@@ -9,12 +9,15 @@ from tests.unit.sentinel.deployments import A, B, C, but, formed, fresh, server,
 
 from shardwright.errors import PlanError
 from shardwright.modes.sentinel.choose_primary import choose_primary
+from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import State
 
 
 def test_the_named_server_does_not_first_copy_another() -> None:
-    with pytest.raises(PlanError, match="would lose its own writes"):
-        choose_primary(replace(wanted(), asked_primary=C), but(formed(), servers={C: server(C, writable=True)}))
+    made = plan(replace(wanted(), asked_primary=C), but(formed(), servers={C: server(C, writable=True)}))
+    copies = [str(step) for step in made.steps if "replica of" in str(step)]
+    assert copies == [f"make {A} a replica of {C}", f"make {B} a replica of {C}"]
+    assert ("overwrites-primary", A.name) in [(hazard.code, hazard.subject) for hazard in made.hazards]
 
 
 def test_a_standalone_server_stays_the_primary_while_it_is_empty() -> None:

@@ -20,26 +20,21 @@ from shardwright.modes.sentinel.topology import Topology
 def choose_primary(topology: Topology, state: State) -> Seat:
     """The primary that the Sentinels name. If they name no actual primary, the servers' state decides.
 
-    The result is a replica if no primary has data: then the plan promotes it.
+    The result is a replica if no primary has data: then the plan promotes it. It is the server that the user asked for
+    if that has writes of its own, because a usual failover to it would lose them.
 
     Raises:
         PlanError: ``primary-foreign``, ``primary-unclear``.
     """
     _refuse_foreign(state)
     servers = {seat: state.servers[seat] for seat in topology.all_servers if seat in state.servers}
-    primaries = [seat for seat, view in servers.items() if view.primary is None]
-    primaries.sort(key=lambda seat: not servers[seat].writable)  # one that serves clients comes first, even if empty
-    followed = {view.primary for view in servers.values()}
-    found = _named(state, primaries) or [seat for seat in primaries if servers[seat].at in followed]
+    primaries, found = _primaries(topology, state), _acting_primaries(topology, state)
     holding = [seat for seat, view in servers.items() if view.keys]
     asked = topology.asked_primary
     if asked is not None and asked in (found or holding):
         return asked
-    if asked is not None and found and any(one.subject == asked.name for one in discarded_writes(state, found[0])):
-        text = f"{asked} would have to copy {found[0]} before it takes over, and would lose its own writes"
-        raise PlanError(
-            "primary-unclear", text, hint=f"save the data of {asked}; then run again without naming a primary"
-        )
+    if asked is not None and found and asked in _diverged(state, found[0]):
+        return asked
     if any(view.keys for view in state.staying.values()):  # a server that was detached earlier has old data
         primaries = [seat for seat in primaries if not seat.leaving or servers[seat].writable]
     newest = [seat for seat in (*primaries, *servers) if all(map(servers[seat].contains, servers.values()))]
@@ -52,10 +47,27 @@ def choose_primary(topology: Topology, state: State) -> Seat:
     return found[0]
 
 
-def discarded_writes(state: State, primary: Seat) -> Iterator[Hazard]:
+def discarded_writes(topology: Topology, state: State, primary: Seat) -> Iterator[Hazard]:
+    """A hazard for each server that would lose writes, and another one if that is the acting primary.
+
+    That one has its own consent, so that a consent for a stray server never covers the data that clients use.
+    """
+    acting = _acting_primaries(topology, state)
+    for seat in _diverged(state, primary):
+        both = f"{_described(seat, state)}; {_described(primary, state)}"
+        text = f"writes that {seat} has and {primary} lacks would be lost: {both}"
+        if topology.asked_primary is None and state.servers[seat].primary is None and not seat.leaving:
+            text += f" (to keep the data of {seat} instead: shardwright apply {ENVIRONMENT} --primary {seat})"
+        yield Hazard("discards-writes", seat.name, text)
+        if seat in acting and primary not in acting:
+            text = f"Sentinels or replicas follow {seat} as the primary; the data of {primary} would replace its own"
+            yield Hazard("overwrites-primary", seat.name, text)
+
+
+def _diverged(state: State, primary: Seat) -> Iterator[Seat]:
     """The servers that do not copy `primary`, and may have writes that it lacks.
 
-    A server that the Sentinels know and that refuses writes needs no consent. This is the old primary after each
+    A server that the Sentinels know and that refuses writes does not count. This is the old primary after each
     failover, and the Sentinels make it a replica themselves.
     """
     leader = state.servers[primary]
@@ -64,10 +76,20 @@ def discarded_writes(state: State, primary: Seat) -> Iterator[Hazard]:
         if seat == primary or (view.primary == leader.at and leader.primary is None) or leader.contains(view):
             continue
         if view.writable or view.at not in known:
-            both = f"{_described(seat, state)}; {_described(primary, state)}"
-            yield Hazard(
-                "discards-writes", seat.name, f"writes that {seat} has and {primary} lacks would be lost: {both}"
-            )
+            yield seat
+
+
+def _primaries(topology: Topology, state: State) -> list[Seat]:
+    """The servers that are no replicas. One that serves clients comes first, even if it is empty."""
+    seats = [seat for seat in topology.all_servers if seat in state.servers and state.servers[seat].primary is None]
+    return sorted(seats, key=lambda seat: not state.servers[seat].writable)
+
+
+def _acting_primaries(topology: Topology, state: State) -> list[Seat]:
+    """The primaries that the Sentinels name; or else, those that have replicas."""
+    primaries = _primaries(topology, state)
+    followed = {view.primary for view in state.servers.values()}
+    return _named(state, primaries) or [seat for seat in primaries if state.servers[seat].at in followed]
 
 
 def _named(state: State, primaries: Sequence[Seat]) -> list[Seat]:

@@ -70,7 +70,7 @@ def plan(topology: Topology, state: State) -> Plan:
     )
     hazards = (
         *vanished,
-        *discarded_writes(state, primary),
+        *discarded_writes(topology, state, primary),
         *hazards,
         *setting_hazards(topology, state.staying, lambda _: topology.name),
     )
