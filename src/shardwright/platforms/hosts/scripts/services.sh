@@ -28,6 +28,18 @@ damaged() { # <data directory>; a log on stdin: refuses where the server's last 
 as a replica; else restore a backup; never repair the only copy in place"
 }
 
+mistyped() { # <data directory>; a log on stdin: refuses where a Sentinel's last start ended at a line of its own file
+  # Leave out the line itself: it may hold a password.
+  found=$(awk '
+    /is starting oO0|FATAL CONFIG FILE/ { words = "" }
+    quoted { words = "line " line " (" $0 ")" }
+    /^Reading the configuration file, at line/ { line = $NF }
+    { quoted = tolower($0) ~ /^>>> .sentinel[ \t]/ }
+    END { print words }')
+  [ -z "$found" ] || refuse sentinel-file-invalid "a Sentinel rejects its own file $1/started.conf, at $found" \
+    "correct that line, or delete the file: the Sentinel learns everything again; then deploy again"
+}
+
 seconds() { # since the machine was started: setting its clock shortens and lengthens no wait
   read -r up _ </proc/uptime && printf '%s\n' "${up%%.*}"
 }
@@ -69,6 +81,7 @@ await_systemd() { # <end, as of seconds> <data directory with %> <unit>=<port in
         why=$(printf '%s\n' "$log" | last_words | tr '\n' ' ')
         case $why in *'shardwright-guard: ['*) printf '%s\n' "${why##*shardwright-guard: }" >&2; return 1 ;; esac
         printf '%s\n' "$log" | damaged "${data%%%*}${number%.service}${data#*%}" || return 1
+        printf '%s\n' "$log" | mistyped "${data%%%*}${number%.service}${data#*%}" || return 1
         refuse start-failed "$unit ended at once: ${why:-no words in its journal}" "journalctl -u $unit"
       fi
       if [ "$(seconds)" -ge "$end" ]; then
@@ -100,6 +113,7 @@ start_direct() { # <control> <log with %> <data directory with %> <port>...
     "$control" status "$port" >/dev/null 2>&1 && continue
     log=${logs%%%*}$port${logs#*%}
     tail -c 999999 "$log" 2>/dev/null | damaged "${data%%%*}$port${data#*%}" || return 1
+    tail -n 400 "$log" 2>/dev/null | mistyped "${data%%%*}$port${data#*%}" || return 1
     last=$(tail -n 400 "$log" 2>/dev/null | grep -e 'ASSERTION FAILED' -e '==> .* is not true' -e 'crashed by signal' | tail -n 2)
     last=$(printf %s "${last:-$(grep -v '^>>>' "$log" 2>/dev/null | tail -n 2)}" | tr '\n' ' ')
     refuse start-failed "the server on port $port ended at once: ${last:-$said}" "look at the end of $log"
