@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.unit.cluster.captured import VERSIONS, nodes, observation, topology
+from tests.unit.cluster.captured import VERSIONS, changed, nodes, observation, topology
 
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.endpoint import NodeId
@@ -318,3 +318,20 @@ def test_the_owner_of_most_slots_is_the_primary_of_a_shard() -> None:
     made = planned(Observation(views, {}))
     moved = [(s.node, s.target, len(s.slots)) for s in made.steps if isinstance(s, MigrateSlots)]
     assert moved == [(at(0), at(3), 10)]
+
+
+def test_rival_primaries_are_introduced_only_if_no_other_refusal_applies() -> None:
+    old, new = at(0), next(seat for seat, view in seen().views.items() if view.myself.primary_id == id_of(at(0)))
+    slots = seen().views[old].myself.slots
+    observed = changed(seen(), new, role=Role.PRIMARY, primary_id=None, slots=slots, epoch=99)
+    for seat, other in ((old, new), (new, old)):
+        peers = (replace(peer, port=1) if peer.id == id_of(other) else peer for peer in observed.views[seat].peers)
+        observed = changed(observed, seat, peers=tuple(peers))
+    assert [phase.name for phase in planned(observed).phases] == ["introduce"]
+    with pytest.raises(PlanError) as refused:
+        planned(changed(observed, old, peers=(*observed.views[old].peers, ghost(port=2))))
+    assert refused.value.code == "belongs-to-another-cluster"
+
+
+def id_of(seat: Seat) -> NodeId:
+    return seen().views[seat].myself.id
