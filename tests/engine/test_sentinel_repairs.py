@@ -6,10 +6,11 @@ import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
+from tests.kit.environments import logs_in
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.releases import releases
 from tests.kit.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine_in
@@ -17,6 +18,8 @@ from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError, PlanError
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.ports import Answer, Command, Transport
 
@@ -86,6 +89,49 @@ def test_of_two_writable_servers_the_user_names_one(machine: Machine) -> None:
     assert machine.at(first).get("kept") == "no"
     machine.deploy(f"here:{second}", ["discards-writes", "refuses-writes"])
     assert_whole(machine)
+
+
+@releases("valkey-9.1", long=("redis-7.0",))
+def test_the_user_keeps_the_side_that_the_sentinels_do_not_name(machine: Machine) -> None:
+    first, second, stray = machine.ports
+    machine.at(second).replicaof("127.0.0.1", first)
+    wait_for(lambda: machine.at(first).info().get("slave0", {}).get("state") == "online", limit=FAILOVER_LIMIT)
+    for port, word in ((first, "no"), (stray, "yes")):
+        machine.at(port).config_set("min-replicas-to-write", 0)
+        machine.at(port).set("kept", word)
+    for port in machine.sentinel_ports:
+        machine.at(port).sentinel_monitor("cache", "127.0.0.1", first, 2)
+        machine.at(port).sentinel_set("cache", "auth-pass", PASSWORD)
+    with pytest.raises(PlanError, match=f"instead: shardwright apply .* --primary here:{stray}"):
+        machine.deploy()
+    with pytest.raises(PlanError, match=f"overwrites-primary: Sentinels or replicas follow here:{first}"):
+        machine.deploy(f"here:{stray}", ["discards-writes", "refuses-writes"])
+    assert machine.at(first).get("kept") == "no"
+    machine.deploy(f"here:{stray}", ["discards-writes", "refuses-writes", "overwrites-primary"])
+    assert machine.primary() == stray
+    assert_whole(machine)
+
+
+@releases("valkey-9.1")
+def test_only_the_steps_of_a_saved_plan_run(machine: Machine) -> None:
+    machine.security = "{password: {env: PASSWORD}, retired: {env: NEXT}}"
+    form(machine)
+    mode, sentinel = machine.environment.mode, machine.at(machine.sentinel_ports[0])
+    sentinel.sentinel_set("cache", "parallel-syncs", 2)
+    with machine.context() as context:
+        preview = mode.preview_plan(context)
+    steps = tuple(map(str, preview.made.steps))
+    saved = SavedPlan("ha", "", "", "", "", preview.made.fingerprint, preview.basis, steps)
+
+    def admit_the_retired_password(event: ProgressEvent) -> None:
+        if event.moment is Moment.FINISHED:  # after the plan was checked
+            sentinel.execute_command("ACL", "SETUSER", "default", f">{NEXT}")
+
+    with machine.context() as context:
+        result = mode.deploy(replace(context, progress=admit_the_retired_password), extra_findings=(), saved_plan=saved)
+    assert result.steps == steps != ()
+    assert logs_in("127.0.0.1", machine.sentinel_ports[0], NEXT)
+    assert "password-retired" in {finding.code for finding in result.report.findings}
 
 
 @releases("valkey-9.1", long=("redis-7.0",))

@@ -220,10 +220,16 @@ def test_a_primary_hands_over_before_it_stops_and_returns_as_a_replica(deployed:
     assert is_proved(again), again
 
 
-def test_a_sentinel_that_lost_its_memory_is_told_again(deployed: Deployment) -> None:
+def test_a_typo_in_a_sentinels_own_file_is_named_and_without_the_file_it_is_told_again(deployed: Deployment) -> None:
     port = deployed.ports[1] + 20_000
     deployed.kill(port)
-    (deployed.base / f"data/{deployed.name}/{port}/started.conf").unlink()
+    file = deployed.base / f"data/{deployed.name}/{port}/started.conf"
+    file.write_text(file.read_text().replace("sentinel config-epoch", "sentinel config-epok"))
+    failed = deployed.run()
+    line = next(n for n, text in enumerate(file.read_text().splitlines(), 1) if "config-epok" in text)
+    assert (failed.code, "[sentinel-file-invalid]" in failed.err) == (5, True), failed
+    assert f"{file}, at line {line} (Unrecognized sentinel" in " ".join(failed.err.split()), failed
+    file.unlink()
     again = deployed.run()
     assert "sentinel watch" in (deployed.directory / "reports/latest.json").read_text()
     # The others still know the lost identity. They replace it by the new one at the same address.
@@ -325,7 +331,10 @@ def test_haproxy_leads_to_the_primary_and_nowhere_without_a_majority(deployed: D
             proxy.close()
         return found
 
-    wait_for(lambda: leading() == {old}, limit=LIMIT)
+    assert leading() == {old}, "the deploy waits for the proxies"
+    printed = deployed.shardwright("connect", ".").err
+    assert "ask them for the primary cache" in printed
+    assert f"haproxy: {' '.join(f'redis://127.0.0.1:{port + 5}' for port in deployed.ports)}\n" in printed
     with deployed.at(old + 5).client() as held:
         assert held.set("through", "haproxy")
         for port in deployed.ports[1:]:
@@ -334,6 +343,7 @@ def test_haproxy_leads_to_the_primary_and_nowhere_without_a_majority(deployed: D
         with pytest.raises(redis.ConnectionError):
             held.ping()
     assert deployed.at(old).role()[0] == "master", "only the Sentinels are gone"
+    assert "[proxy-not-routing]" in deployed.shardwright("verify", ".").out
     assert is_proved(deployed.run())
 
     wait_for(lambda: leading() == {old}, limit=LIMIT)

@@ -143,10 +143,10 @@ class Environment:
     def addresses(self) -> Addresses:
         """The addresses of its servers, and of the processes beside them."""
         others = {
-            beside(seat, process.name): (seat, process.ports["client"])
+            beside(seat, process.name): (seat, process.ports[process.ready])
             for seat, processes in self.mode.processes.items()
             for process in processes
-            if process.name != SERVER and not process.sidecar
+            if process.name != SERVER and (not process.sidecar or process.program == "haproxy")
         }
         return ProcessAddresses(self.places if self.places is not None else HostAddresses(self.spec), others)
 

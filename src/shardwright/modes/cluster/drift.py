@@ -63,12 +63,18 @@ def find_differences(
     return in_order(found)
 
 
-def drift_report(topology: Topology, state: ClusterState, rows: tuple[Drift, ...], hosts: HostDrift | None) -> Report:
+def drift_report(
+    topology: Topology,
+    state: ClusterState,
+    rows: tuple[Drift, ...],
+    hosts: HostDrift | None,
+    warnings: Iterable[Finding] = (),
+) -> Report:
     """Make a report: each difference is an error. Each kind without differences gets a finding that says so."""
     return Report(
         topology.name,
         topology.product,
-        drift_findings(topology, rows, hosts),
+        drift_findings(topology, rows, hosts, warnings),
         shard_rows(topology, state),
         rows,
         slots_elsewhere(topology, state),

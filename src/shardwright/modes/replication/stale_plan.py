@@ -7,12 +7,12 @@ reviewed it for that state only. The file must also contain every step, because 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Plan
+from shardwright.model.plan import Phase, Plan, steps_of
 from shardwright.model.saved_plan import SavedPlan
 
 SHOWN = 6
@@ -64,6 +64,22 @@ def refuse_stale_plan(saved: SavedPlan, now: Mapping[str, Any], made: Plan) -> N
         f"{saved.fingerprint[:12]}):\n" + "\n".join(lines),
         hint=_HINT,
     )
+
+
+def unreviewed(phases: Iterable[Phase], reviewed: Collection[str]) -> list[str]:
+    """The steps of `phases`, in words, that are not among the `reviewed` steps of a saved plan."""
+    return [str(step) for step in steps_of(phases) if str(step) not in reviewed]
+
+
+def refuse_unreviewed(phases: Iterable[Phase], reviewed: Collection[str]) -> None:
+    """Reject phases with a step that is not among the `reviewed` steps of a saved plan.
+
+    Raises:
+        PlanError: ``stale-plan``.
+    """
+    if steps := unreviewed(phases, reviewed):
+        lines = "".join(f"\n- {step}" for step in steps[:SHOWN])
+        raise PlanError("stale-plan", f"the plan lacks steps that are needed now:{lines}", hint=_HINT)
 
 
 def differences(then: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:

@@ -16,6 +16,7 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.modes.security.wide_rights import function_writers
 from shardwright.server.accounts import Accounts, User
 from shardwright.spec.model import Security
 
@@ -25,7 +26,7 @@ Told = Mapping[Seat, Accounts]
 def user_findings(
     shards: Iterable[Sequence[Seat]], told: Told, security: Security, *, unlike: Collection[Seat]
 ) -> Iterator[Finding]:
-    """Report replicas that could not log in, users that differ between nodes, and unexpected administrators.
+    """Report replicas that could not log in, users that differ between nodes, and unexpected rights.
 
     Args:
         shards: the members of each shard.
@@ -38,6 +39,7 @@ def user_findings(
     named = {DEFAULT, *(user.name for user in security.users)}
     yield from administrators(told, named)
     yield from _further(told, named)
+    yield from function_writers(security)
 
 
 def unread(answering: Iterable[Seat], told: Collection[Seat], security: Security) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ from functools import partial
 
 from shardwright.model.endpoint import host_port
 from shardwright.model.process import Home, Process, ProcessFile, beside
-from shardwright.modes.sentinel.topology import SENTINEL, Topology
+from shardwright.modes.sentinel.topology import PROXY, SENTINEL, Topology
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
@@ -17,9 +17,7 @@ def proxies(spec: ClusterSpec, topology: Topology) -> tuple[Process, ...]:
     if spec.haproxy is None:
         return ()
     script = ProcessFile("conf", partial(_start_script, spec, topology), secret=spec.security.closed)
-    return (
-        Process("haproxy", "haproxy", {"clients": spec.haproxy.port_offset}, (script,), ready="clients", sidecar=True),
-    )
+    return (Process(PROXY, "haproxy", {"clients": spec.haproxy.port_offset}, (script,), ready="clients", sidecar=True),)
 
 
 def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:

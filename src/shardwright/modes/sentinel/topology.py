@@ -20,6 +20,8 @@ from shardwright.spec.model import ClusterSpec, Product
 
 SENTINEL = "sentinel"
 """The name of the Sentinel process on its seat."""
+PROXY = "haproxy"
+"""The name of the proxy process on its seat."""
 PRIORITY = "replica-priority"
 """The setting that decides which replica Sentinels promote: the one with the lowest value."""
 ANNOUNCED_IP, ANNOUNCED_PORT = "replica-announce-ip", "replica-announce-port"
@@ -60,6 +62,7 @@ class Topology:
         asked_primary: the server that the user wants as the primary after this run; None to keep the current one.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
         marked_sentinels: whether the inventory says which hosts get a Sentinel.
+        proxies: the proxies that listen at the address of their server, so that a run can connect to them.
     """
 
     name: str
@@ -76,6 +79,7 @@ class Topology:
     asked_primary: Seat | None = None
     inventory_addresses: frozenset[tuple[str, int]] | None = None
     marked_sentinels: bool = False
+    proxies: tuple[Seat, ...] = ()
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """A copy of this topology for a run that writes no files on these hosts."""
@@ -130,7 +134,16 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         versions=spec.engine.version,
         inventory_addresses=inventory_addresses(spec),
         marked_sentinels=bool(marked),
+        proxies=_reachable_proxies(spec, seats),
     )
+
+
+def _reachable_proxies(spec: ClusterSpec, seats: Sequence[Seat]) -> tuple[Seat, ...]:
+    """The proxies on hosts that listen at the host's address. Pods have a readiness probe for theirs."""
+    if spec.haproxy is None:
+        return ()
+    hosts = {host.name for host in spec.hosts if spec.haproxy.address(host.address) == host.address}
+    return tuple(beside(seat, PROXY) for seat in seats if seat.host in hosts)
 
 
 def _apart(seats: Sequence[Seat], count: int, marked: Collection[str]) -> tuple[Seat, ...]:

@@ -55,12 +55,15 @@ def in_order(found: Sequence[Drift]) -> tuple[Drift, ...]:
     return tuple(sorted(found, key=lambda d: (_ORDER.index(d.truth), d.subject, d.name)))
 
 
-def drift_findings(topology: Wanted, rows: Sequence[Drift], hosts: HostDrift | None) -> tuple[Finding, ...]:
-    """An error for each difference, and a finding for each kind without differences."""
+def drift_findings(
+    topology: Wanted, rows: Sequence[Drift], hosts: HostDrift | None, warnings: Iterable[Finding] = ()
+) -> tuple[Finding, ...]:
+    """An error for each difference, the `warnings`, and a finding for each kind without differences."""
     findings = [
         Finding(d.code, Severity.ERROR, d.subject, f"{d.name}: {d.found}; wanted {d.wanted}; fix: {d.fix}", d.hint)
         for d in rows
     ]
+    findings += warnings
     if hosts is None:
         findings.append(
             Finding(

@@ -17,6 +17,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify.users import users
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.read_users import read_users, with_other_password
+from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.logins import valid
 from shardwright.server.running_settings import readable_settings
@@ -56,4 +57,4 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None 
         starts=None if hosts is None else hosts.starts,
         hosts=(*(() if hosts is None else hosts.rows), *context.encryption_drift([*state.nodes])),
     )
-    return RunResult(drift_report(fitted, state, rows, hosts))
+    return RunResult(drift_report(fitted, state, rows, hosts, monitor_findings(state.views, transport)))

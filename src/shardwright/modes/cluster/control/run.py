@@ -34,6 +34,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import refused
 from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.security.password_findings import standing_findings
+from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.modes.settings.restart_needs import outdated_findings
 from shardwright.ports import Transport
 
@@ -325,6 +326,7 @@ def prove(
     if canary and state.nodes:
         extra += check_canaries(topology, state, context.transport, context.clock)
     extra += [*hidden_keys(state, context.transport), *_users(topology, state, context), *_logins(topology, context)]
+    extra += monitor_findings(state.views, context.transport)
     extra += context.encryption_findings(_all_seats(topology))
     report = verify(topology, state, extra)
     context.progress(ProgressEvent(Moment.FINISHED if report.healthy else Moment.FAILED, "verify"))

@@ -12,6 +12,7 @@ from shardwright.modes.security.control.password_rotation import Rotation, Surve
 from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.security.password_findings import standing_findings
 from shardwright.modes.security.user_findings import Told, administrators, exposed, unread, user_findings
+from shardwright.modes.security.wide_rights import hello_publishers
 from shardwright.modes.sentinel.control.sentinel_passwords import read_sentinels
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State
@@ -28,6 +29,7 @@ def check_passwords(topology: Topology, state: State, context: RunContext) -> It
     yield from user_findings([topology.nodes], told, context.security, unlike=unlike)
     yield from unread(state.servers, told, context.security)
     yield from _failover_rights(told, context.security)
+    yield from hello_publishers(context.security)
     if not context.security.closed:
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
     elif rotation is not None:

@@ -15,6 +15,7 @@ from shardwright.model.plan import Plan
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.stale_plan import refuse_unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import observe, with_clients
@@ -66,7 +67,10 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
         PlanError: there is no safe plan, or a hazard is not allowed.
         ApplyError: ``step-refused``, ``wait-timed-out``, ``restart-failed``, ``does-not-converge``.
     """
-    topology, state, known = restart_needs(topology, await_settled(topology, context), context)
+    state = await_settled(topology, context)
+    if saved_plan is not None:  # a failover or another change may have happened since the plan was checked
+        refuse_unreviewed(plan(topology, state).phases, saved_plan.steps)
+    topology, state, known = restart_needs(topology, state, context)
     if context.restarts:
         refuse_upgrade_path(state.servers, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)

@@ -15,6 +15,7 @@ from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.verify import DEPLOY, verify
+from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.modes.settings.server_drift import as_drift, drift_findings, in_order, server_differences
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.running_settings import readable_settings
@@ -54,4 +55,5 @@ def find_drift(topology: Topology, context: RunContext, hosts: HostDrift | None)
                 Drift("drift-restart", Truth.SERVICE, seat.name, "its start", wanted, why, Fix.RESTART, DEPLOY)
             )
     rows = in_order(found)
-    return replace(report, findings=drift_findings(topology, rows, hosts), drift=rows)
+    warnings = monitor_findings(state.servers, context.transport)
+    return replace(report, findings=drift_findings(topology, rows, hosts, warnings), drift=rows)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -15,9 +15,11 @@ from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.stale_plan import unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
+from shardwright.modes.sentinel.control.check_proxies import await_proxies, check_proxies
 from shardwright.modes.sentinel.control.converge import converge
 from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import outdated_by_view, restart_needs
@@ -29,6 +31,7 @@ from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
+from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.modes.settings.restart_needs import outdated_findings
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
@@ -123,16 +126,18 @@ def deploy(
     Raises:
         ShardwrightError: see `converge`. An unhealthy result raises nothing; it is in the report.
     """
+    reviewed = saved_plan.steps if saved_plan is not None else None
     try:
         context = replace(context, closing=_admit(topology, context))
-        context.change_encryption(topology.nodes)
+        context.change_encryption(topology.nodes, reviewed)
         rejected_sentinels.restart(topology, context, saved_plan)
         outcome = converge(topology, context, saved_plan)
-        _retire(outcome.topology, outcome.state, context)
+        _retire(outcome.topology, outcome.state, context, reviewed)
     except ShardwrightError as error:
         error.done = context.record.words
         raise
     topology, state = outcome.topology, outcome.state
+    await_proxies(topology, state, context)
     outdated = outdated_findings(topology, state.servers, outcome.known.outdated(topology, state.servers))
     report = _prove(topology, state, context, canary=canary, extra_findings=[*extra_findings, *outdated])
     return RunResult(report, context.record.phases, outcome.first.fingerprint)
@@ -152,14 +157,19 @@ def _admit(topology: Topology, context: RunContext) -> bool:
     return logins.context.closing
 
 
-def _retire(topology: Topology, state: State, context: RunContext) -> None:
-    """Make servers and Sentinels refuse the retired password, if the deployment is complete."""
+def _retire(topology: Topology, state: State, context: RunContext, reviewed: Collection[str] | None) -> None:
+    """Make servers and Sentinels refuse the retired password, if the deployment is complete.
+
+    `reviewed` has the steps of a saved plan. If one is missing there, nothing is retired.
+    """
     rotation = context.rotation
     if rotation is None or not rotation.security.closed or incomplete(topology, state):
         return
+    if reviewed is not None and unreviewed(sentinel_passwords.forecast(topology, context).after, reviewed):
+        return
     sentinel_passwords.retire(topology, context, rotation)
     with context.recording_rotation():
-        rotation.retire(topology.all_servers, context.progress)
+        rotation.retire(topology.all_servers, context.progress, read=reviewed)
 
 
 def verify_only(
@@ -196,6 +206,8 @@ def _prove(
     if canary and state.servers:
         found += try_writes(topology, state, context.transport)
     found += check_passwords(topology, state, context)
+    found += check_proxies(topology, state, context.transport)
+    found += monitor_findings(state.servers, context.transport)
     found += context.encryption_findings((*state.servers, *state.sentinels))
     report = verify(topology, state, found)
     context.progress(ProgressEvent(Moment.FINISHED if report.healthy else Moment.FAILED, "verify"))
