@@ -140,7 +140,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
 
 def _reachable_proxies(spec: ClusterSpec, seats: Sequence[Seat]) -> tuple[Seat, ...]:
     """The proxies on hosts that listen at the host's address. Pods have a readiness probe for theirs."""
-    if spec.haproxy is None:
+    if spec.haproxy is None or spec.kubernetes is not None:
         return ()
     hosts = {host.name for host in spec.hosts if spec.haproxy.address(host.address) == host.address}
     return tuple(beside(seat, PROXY) for seat in seats if seat.host in hosts)
