@@ -45,6 +45,15 @@ groups:
           summary: "{{ $labels.cluster }} {{ $labels.shard }}: no replica has the latest data"
           action: shardwright verify
 
+      - alert: RedisReplicaDiffers
+        expr: >-
+          redis_unexpected_error_replies > 0
+          and on (instance) redis_instance_info{role="slave"}
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} could not run commands of its primary, so it has other data"
+          action: shardwright verify
+
       - alert: RedisNodesDisagree
         expr: >-
           max by (cluster) (redis_cluster_known_nodes{shard!=""})

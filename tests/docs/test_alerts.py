@@ -33,6 +33,7 @@ def server(cluster: str, shard: str, number: int) -> Series:
         sample("redis_memory_max_bytes", *at): 0 if cluster == "other" else 100,
         sample("redis_rdb_last_bgsave_status", *at): 1,
         sample("redis_aof_last_write_status", *at): 1,
+        sample("redis_unexpected_error_replies", *at): 0,
     }
     if not number:
         found[sample("redis_connected_slave_lag_seconds", *at, slave_state="online")] = 1
@@ -104,6 +105,7 @@ FAULTS: dict[str, tuple[Series, set[str]]] = {
     "primary-lost": (UNSEEN | {DOWN: 0, LINK: 0}, {"RedisExporterDown", "RedisNoPrimary"}),
     "failed-over": (promoted(UNSEEN | {DOWN: 0}), {"RedisExporterDown", "RedisNoReplicaInSync"}),
     "replica-behind": (changed(60, "slave_lag", PRIMARY), {"RedisNoReplicaInSync"}),
+    "replica-failed-a-command": (changed(1, "unexpected_error", REPLICA), {"RedisReplicaDiffers"}),
     "node-unknown": (changed(6, "known_nodes", PRIMARY), {"RedisNodesDisagree"}),
     "another-primary-named": (healthy() | sentinel(4, "10.0.0.2:6379"), {"SentinelsDisagree"}),
     "sentinel-alone": (changed(0, "ckquorum", "sentinel-3"), {"SentinelsCannotFailOver"}),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -20,6 +20,20 @@ from shardwright.modes.cluster.control.hand_over import hand_over
 from shardwright.platforms.hosts.platform import HostsPlatform
 
 pytestmark = pytest.mark.engine
+
+
+@contextmanager
+def stray_key(replica):
+    """The replica has a key that its primary lacks."""
+
+    def write(*command):
+        replica.config_set("replica-read-only", "no")
+        replica.execute_command(*command)
+        replica.config_set("replica-read-only", "yes")
+
+    write("SET", "stray", 1)
+    yield
+    write("DEL", "stray")
 
 
 def test_a_replica_takes_over_unless_it_or_the_majority_is_affected_too(tmp_path: Path) -> None:
@@ -43,6 +57,12 @@ def test_a_replica_takes_over_unless_it_or_the_majority_is_affected_too(tmp_path
         wait_for(lambda: bool(made.primary_ports().get(port_of(replica))), "the others know the new primary")
         assert_kept(made, pairs)
 
+        (spoilt,) = (client(port_of(seat)) for seat in other.members if seat != other.primary)
+        spoilt.config_set("replica-read-only", "no")
+        spoilt.flushall()
+        (hazard,) = hand_over(made.topology, made.context(), [other.primary], dry=True).hazards
+        assert "differs from its primary" in hazard.message
+
 
 def test_sentinels_hand_over_to_a_replica_that_stays(tmp_path: Path) -> None:
     with block(5) as ports, ExitStack() as ending:
@@ -57,6 +77,8 @@ def test_sentinels_hand_over_to_a_replica_that_stays(tmp_path: Path) -> None:
         context, seats = ending.enter_context(session.context()), session.mode.servers.nodes
         with pytest.raises(PlanError, match="kills-primary"):
             session.mode.hand_over(context, seats, dry=False)
+        with stray_key(machine.at(ports[2])), pytest.raises(PlanError, match=r"kills-primary.*differs from"):
+            session.mode.hand_over(context, seats[:2], dry=False)
         session.mode.hand_over(context, seats[:2], dry=False)
         heir = machine.at(ports[2])
         assert (machine.primary(), heir.role()[0], heir.get("greeting")) == (ports[2], "master", "hello")

@@ -1,4 +1,4 @@
-"""``verify --deep`` on real servers: it finds each kind of difference, and none that is not there."""
+"""Replicas are compared on real servers: each kind of difference is found, and none that is not there."""
 
 import json
 import threading
@@ -18,11 +18,8 @@ from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
-from shardwright.model.progress import no_progress
-from shardwright.model.shard_state import ShardState
-from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.control import compare_keys
-from shardwright.modes.replication.control.compare_replicas import compare_replicas
+from shardwright.modes.replication.control import compare_keys, compare_replicas
+from shardwright.modes.run_context import RunContext
 
 pytestmark = pytest.mark.engine
 
@@ -84,11 +81,12 @@ class Pair:
         offset = self.primary.info("replication")["master_repl_offset"]
         wait_for(lambda: self.replica.info("replication")["slave_repl_offset"] >= offset, "the replica has all")
 
-    def compare(self):
+    def compare(self, deep=True):
         primary, replica = (server.seat for server in self.servers)
         with closing(RespTransport(LocalAddresses(), None)) as transport:
-            shard = ShardState("shard-1", ALL_SLOTS, 1, primary, (replica,))
-            (finding,) = compare_replicas([shard], transport, RealClock(), no_progress)
+            context = RunContext(transport, RealClock(), deep=deep)
+            (finding,) = compare_replicas.replica_findings("pair", {replica: primary}, context)
+            assert b" db=0 " in transport.ask({primary: [("CLIENT", "INFO")]}, timeout=30)[primary][0]
         return finding
 
 
@@ -105,6 +103,7 @@ def pair_of(directory, primary, replica):
 @pytest.fixture(autouse=True)
 def short_second_look(monkeypatch):
     monkeypatch.setattr(compare_keys, "SECOND_LOOK", 0.0)
+    monkeypatch.setattr(compare_replicas, "SECOND_LOOK", 0.0)
 
 
 @each_release
@@ -118,7 +117,7 @@ def test_each_kind_of_difference_is_named(tmp_path, binary):
             for command in damage.split("; "):
                 pair.replica.execute_command(*command.split())
             key = next(word for word in damage.split() if word.islower())
-            assert pair.compare().message.endswith(f"in 1 key: '{key}' in database 3 {how}"), damage
+            assert pair.compare().message.endswith(f" '{key}' in database 3 {how}"), damage
             pair.refill()
 
 
@@ -127,7 +126,7 @@ def test_ttls_of_fields_are_compared_and_keys_are_not_touched(tmp_path):
         wait_for(lambda: pair.primary.object("idletime", "plain") >= 2, "the key is idle")
         for size in ("small", "large"):
             pair.replica.hexpire(f"{size}:hash", 1000, "1")
-        assert "in 2 keys" in pair.compare().message
+        assert pair.compare().message.count(":hash' in database 3 has another value") == 2
         assert pair.primary.object("idletime", "plain") >= 2
 
 
@@ -156,14 +155,14 @@ def test_writes_expiry_and_eviction_are_no_differences(tmp_path, binary):
         writer = pool.submit(write)
         try:
             wait_for(lambda: pair.primary.info("stats")["evicted_keys"], "keys are evicted")
-            findings = [pair.compare() for _ in range(10)]
+            findings = [pair.compare(deep) for deep in [True] * 6 + [False] * 60]
             pair.replica.set("plain", "other")
             damaged = pair.compare()
         finally:
             stop.set()
         writer.result()
-    assert {finding.code for finding in findings} == {"replica-equal"}, findings
-    assert "in 1 key: 'plain'" in damaged.message
+    assert {finding.code for finding in findings} == {"replica-equal", "replicas-match"}, findings
+    assert damaged.message.endswith(": 'plain' in database 3 has another value")
 
 
 def test_a_replica_that_has_left_is_not_called_equal(tmp_path):
@@ -172,60 +171,113 @@ def test_a_replica_that_has_left_is_not_called_equal(tmp_path):
         assert pair.compare().code == "replica-uncompared"
 
 
-def verify_deep(local):
-    """The exit code, and the code of each compared replica by its port."""
-    done = local.shardwright("verify", ".", "--deep", "--json")
-    rows = [row for row in json.loads(done.out)["findings"] if row["code"].startswith("replica-")]
+@each_release
+def test_a_sample_finds_other_counts_other_values_and_failed_commands(tmp_path, binary):
+    with pair_of(tmp_path, binary, binary) as pair:
+        keys = pair.primary.dbsize()
+        assert pair.compare(deep=False).code == "replicas-match"
+        pair.replica.set("its own", 1)
+        assert pair.compare(deep=False).code == "replicas-match"
+        pair.replica.config_set("replica-read-only", "yes")
+        assert f"it has {keys + 1} keys in database 3, not {keys}" in pair.compare(deep=False).message
+        pair.replica.config_set("replica-read-only", "no")
+
+        pair.refill()
+        pair.replica.mset({f"many:{n}": "other" for n in range(700)})
+        assert pair.compare(deep=False).message.endswith("in database 3 has another value; there may be more")
+
+        pair.refill()
+        pair.replica.set("many:1", "no number")
+        pair.primary.incr("many:1")
+        pair.primary.set("many:1", 1)
+        wait_for(lambda: pair.replica.get("many:1") == b"1", "the replica has the same data again")
+        assert pair.compare(deep=False).message.endswith(": it could not run 1 replicated command (see its log)")
+
+
+def test_a_replica_that_lags_does_not_differ(tmp_path, monkeypatch):
+    """As after a full copy, when the primary holds its writes back for up to a second."""
+    with pair_of(tmp_path, None, None) as pair:
+        pair.replica.client_pause(60_000, all=False)
+        pair.primary.mset({f"new:{n}": n for n in range(3000)})
+        assert 2 * pair.replica.dbsize() < pair.primary.dbsize()
+        monkeypatch.setattr(compare_replicas.sampling, "TIMEOUT", 2.0)
+        finding = pair.compare(deep=False)
+        assert (finding.code, finding.severity) == ("replica-uncompared", "warning")
+        pair.replica.client_unpause()
+        monkeypatch.undo()
+        assert pair.compare(deep=False).code == "replicas-match"
+
+
+def verify(local, *options):
+    """The exit code, and the code of each replica that the report names, by its port."""
+    done = local.shardwright("verify", ".", *options, "--json")
+    rows = [row for row in json.loads(done.out)["findings"] if row["code"] in ("replica-equal", "replica-differs")]
     return done.code, {int(row["subject"].rpartition(":")[2]): row["code"] for row in rows}
 
 
-def compare_after_a_slot_has_moved(local, primaries):
-    source, target = primaries[:2]
-    slot = next(int(node["slots"][0][0]) for node in source.cluster("nodes").values() if "myself" in node["flags"])
-    source.execute_command("CLUSTER", "SETSLOT", slot, "MIGRATING", target.execute_command("CLUSTER", "MYID"))
+def compare_without_the_right_to_run_scripts(local, replica):
+    replica.execute_command("ACL", "SETUSER", "default", "-eval_ro")
     advice = advised("replica-uncompared", local.shardwright("verify", ".", "--deep").out, "shardwright")
-    source.execute_command("CLUSTER", "SETSLOT", slot, "STABLE")
+    replica.execute_command("ACL", "SETUSER", "default", "+@all")
     assert local.shardwright(*advice.split()[1:]).code == 0
 
 
-@pytest.mark.parametrize(
-    ("mode", "repair"),
-    [
-        ("cluster", ""),
-        pytest.param("cluster", "CLUSTER RESET HARD", marks=pytest.mark.long),
-        pytest.param("sentinel", "REPLICAOF NO ONE", marks=pytest.mark.long),
-    ],
-)
-def test_the_command_finds_a_replica_without_keys_and_its_advice_repairs_it(tmp_path, mode, repair):
+def contents(server):
+    """All hashes of a server, read without any code of the package."""
+    keys = server.keys("user:*")
+    reads = server.pipeline(transaction=False).execute_command("READONLY")
+    for key in keys:
+        reads.hgetall(key)
+    return dict(zip(keys, reads.execute(raise_on_error=False)[1:], strict=True))
+
+
+@pytest.mark.parametrize("mode", ["cluster", "sentinel"])
+def test_a_replica_that_differs_is_not_proved_backed_up_or_promoted_and_a_deploy_copies_it_again(tmp_path, mode):
     with claimed(tmp_path) as local:
+        spec = local.spec()
         if mode == "sentinel":
             spec = local.spec("mode: sentinel\n").replace("shards: 3\nreplicas: 1\n", "")
-            local.write(spec.replace("bus_offset: 10\n", "").replace(str(local.ports), str(local.ports[:3])))
+            spec = spec.replace("bus_offset: 10\n", "").replace(str(local.ports), str(local.ports[:3]))
             local.ports = local.ports[:3]
+        local.write(spec)
         assert local.shardwright("deploy", ".").code == 0
         connect = redis.RedisCluster if mode == "cluster" else redis.Redis
         with connect("127.0.0.1", local.ports[0], password=CANARY) as application:
-            for n in range(60):
-                application.hset(f"user:{n}", "name", n)
+            writes = application.pipeline(transaction=False)
+            for n in range(3600):
+                writes.hset(f"user:{n}", "name", n)
+            writes.execute()
         servers = {port: client("127.0.0.1", port) for port in local.ports}
         replicas = [port for port, server in servers.items() if server.info("replication")["role"] == "slave"]
-        equal = dict.fromkeys(replicas, "replica-equal")
-        assert verify_deep(local) == (0, equal)
-
-        if not repair:
-            compare_after_a_slot_has_moved(local, [servers[port] for port in servers if port not in replicas])
-
         damaged = servers[replicas[0]]
-        keys = damaged.dbsize()
+        primary = servers[damaged.info("replication")["master_port"]]
+        wanted = contents(primary)
+        wait_for(lambda: contents(damaged) == wanted != {}, "the replica has all keys")
+        if mode == "cluster":
+            compare_without_the_right_to_run_scripts(local, damaged)
+
         damaged.config_set("replica-read-only", "no")
         damaged.flushall()
         damaged.config_set("replica-read-only", "yes")
-        assert verify_deep(local) == (1, equal | {replicas[0]: "replica-differs"})
+        primary.rename(key := next(iter(wanted)), f"{{{key}}}") and primary.rename(f"{{{key}}}", key)
+        wait_for(lambda: damaged.info("stats")["unexpected_error_replies"] == 2, "the replica has failed to rename")
+        assert verify(local) == (1, {replicas[0]: "replica-differs"})
 
-        if repair:
-            assert repair in " ".join(local.shardwright("explain", "replica-differs").out.split())
-            damaged.execute_command(*repair.split())
-            done = local.shardwright("deploy", ".")
-            assert done.code == 0, done
-            assert damaged.dbsize() == keys > 0
-            assert verify_deep(local) == (0, equal)
+        backup = local.shardwright("backup", "create", ".", "--to", "backups")
+        assert backup.code == 0, backup
+        assert "3,600 keys" in backup.out
+        assert f"from here:{replicas[0]}" not in backup.err
+        assert mode == "cluster" or f"here:{replicas[0]} differs from its primary" in backup.out + backup.err
+
+        refused = local.shardwright("deploy", ".")
+        assert (refused.code, "recopies-replica: " in refused.err) == (4, True), refused
+        assert local.shardwright("deploy", ".", "--dry").code == 4
+        assert contents(damaged) == {}
+
+        report = local.shardwright("verify", ".").out
+        advice = advised("replica-differs", report, "shardwright")
+        assert mode == "sentinel" or advised("replica-lacks-keys", report, "shardwright") == advice
+        done = local.shardwright(*advice.split()[1:])
+        assert done.code == 0, done
+        assert contents(damaged) == contents(primary) == wanted
+        assert verify(local, "--deep") == (0, dict.fromkeys(replicas, "replica-equal"))

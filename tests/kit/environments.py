@@ -113,7 +113,9 @@ class Result:
         self.code, self.out, self.err = code, out, err
 
     def __repr__(self) -> str:
-        return f"exit {self.code}\n{self.out}\n{self.err}"
+        """The errors come first, because pytest leaves out the middle of a long text."""
+        errors = [line for line in f"{self.out}\n{self.err}".splitlines() if line.lstrip().startswith("ERROR")]
+        return "\n".join([f"exit {self.code}", *errors[:5], self.out, self.err])
 
     @property
     def changed_nothing(self) -> bool:

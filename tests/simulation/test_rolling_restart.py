@@ -139,6 +139,27 @@ def test_every_server_is_restarted_once_and_no_write_is_lost(
     scene.judged()
 
 
+def test_a_replica_that_loses_a_key_during_the_run_is_copied_again_before_it_takes_over() -> None:
+    scene = Scene(topology(3, 1), ("valkey", "9.1.2"), ("valkey", "9.1.2"))
+    transport = scene.cluster.transport()
+    supervisor = scene.supervisor(transport)
+    damaged = []
+
+    def lose_keys() -> None:
+        """When all replicas are back, in the shard whose turn is last."""
+        replica = scene.cluster[scene.topology.shards[-1].members[1]]
+        if not damaged and len(supervisor.restarted) > 3 and replica.copying.up:
+            damaged.append(replica)
+            replica.store.clear()
+
+    scene.cluster.clock.every(0.02, lose_keys)
+    with pytest.raises(PlanError, match=r"recopies-replica: .* differs from its primary"):
+        scene.run(transport, supervisor)
+    assert damaged[0].myself.replica
+    scene.roll(allowed=("recopies-replica",))
+    scene.judged()
+
+
 @pytest.mark.parametrize("number", range(6))
 def test_a_new_setting_and_a_new_address_of_a_server_in_one_deploy(number: int) -> None:
     """Its peers look for it at the old address until it announces the new one."""

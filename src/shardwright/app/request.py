@@ -143,7 +143,7 @@ OPTIONS: Mapping[str, Option] = {
     "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
     "signers": Option(_path, "FILE", "Refuse a backup that none of these ssh keys has signed."),
     "server": Option(_path, "FILE", "Server program on this machine that reads snapshots. Default: the bundled one."),
-    "deep": Option(read_switch, "", "Also compare every key of each replica with its primary."),
+    "deep": Option(read_switch, "", "Compare every key of each replica with its primary, not only a sample."),
     "confirm_data": Option(_text, "NAME", "The cluster's name, to delete its data, too."),
     "keep": Option(_keep, "N", "How many backups, or unused versions of the engine, stay."),
     "drill": Option(_drill, "KIND", "What to break: process, host or zone. Default: process."),
@@ -158,13 +158,13 @@ OPTIONS: Mapping[str, Option] = {
     "via": Option(_text, "HOST", "This host makes the copy. PLACE may be its backup directory."),
 }
 
-_SERVERS = ("allow", "plan", "restart", "rebalance_primaries", "primary", "bandwidth", "reports")
+_SERVERS = ("allow", "plan", "restart", "rebalance_primaries", "primary", "bandwidth", "deep", "reports")
 _BACKUP_FILES = ("identity", "signers", "server")
 NAMES: Mapping[Command, tuple[str, ...]] = {
     Command.DEPLOY: (*_SERVERS, "apt_lock_wait", "from_backup", "into", *_BACKUP_FILES),
     Command.RESTORE: (*_SERVERS, "apt_lock_wait", "from_backup", "into", "shard", *_BACKUP_FILES),
     Command.APPLY: (*_SERVERS, "out"),
-    Command.PLAN: ("allow", "restart", "rebalance_primaries", "primary", "out"),
+    Command.PLAN: ("allow", "restart", "rebalance_primaries", "primary", "deep", "out"),
     Command.VERIFY: ("deep", "reports"),
     Command.STATUS: (),
     Command.DRIFT: ("reports",),

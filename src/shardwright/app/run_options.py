@@ -33,6 +33,7 @@ CONSENTS = frozenset(
         "overwrites-keys",
         "overwrites-primary",
         "pauses-writes",
+        "recopies-replica",
         "refuses-clients",
         "refuses-writes",
         "resets-nonempty-node",

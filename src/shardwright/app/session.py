@@ -235,6 +235,7 @@ class Session:
                 record=self.steps,
                 require_lock=self.require_lock,
                 left_out=self.platform.left_out,
+                deep=self.request.deep,
             )
 
     def _renewal(self, transport: Transport) -> CertificateRenewal | None:

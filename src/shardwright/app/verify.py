@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import closing
-
 from shardwright.app.session import Session
-from shardwright.errors import PlanError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wire import Silence
 from shardwright.modes.run_context import RunContext
@@ -25,7 +22,7 @@ def verify(session: Session) -> None:
         session.found += recovery_findings(spec.name, spec.backup)
     session.find_servers()
     with session.context() as context:
-        findings = (*session.findings(), *_half_restored(session, context), *_replicas_compared(session, context))
+        findings = (*session.findings(), *_half_restored(session, context))
         session.proof = session.mode.verify(context, extra_findings=findings)
 
 
@@ -38,20 +35,6 @@ def drift(session: Session) -> None:
     session.find_servers()
     with session.context() as context:
         session.proof = session.mode.drift(context, hosts=session.platform.drift())
-
-
-def _replicas_compared(session: Session, context: RunContext) -> list[Finding]:
-    """The findings of ``--deep``; none without it."""
-    if not session.request.deep:
-        return []
-    from shardwright.modes.replication.control.compare_replicas import compare_replicas, uncompared  # rarely needed
-
-    try:
-        shards = session.mode.settled_shards(context.transport)
-    except PlanError as error:
-        return [uncompared(session.environment.spec.name, error.message)]
-    with closing(session.transport()) as transport:
-        return compare_replicas(shards, transport, context.clock, context.progress)
 
 
 def _half_restored(session: Session, context: RunContext) -> tuple[Finding, ...]:

@@ -112,10 +112,7 @@ class Replicate:
 
 @dataclass(frozen=True, slots=True)
 class ForceFullResync:
-    """Make `node` take a full copy of `primary`, which was its replica before and could resynchronise it partially.
-
-    FUNCTION FLUSH on `node` makes their replication histories differ. The full copy replaces the functions anyway.
-    """
+    """Make `node` take a full copy of `primary`, although it could resynchronise partially."""
 
     node: Seat
     primary: Seat

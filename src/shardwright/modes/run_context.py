@@ -44,6 +44,7 @@ class RunContext:
         record: what the run has done to the servers.
         require_lock: fails if the run has lost its lock.
         left_out: hosts that the run does not change.
+        deep: whether to compare every key of each replica with its primary, not only a sample.
     """
 
     transport: Transport
@@ -62,6 +63,7 @@ class RunContext:
     record: PhaseRecord = field(default_factory=PhaseRecord)
     require_lock: RequireLock = no_lock
     left_out: Collection[str] = ()
+    deep: bool = False
 
     @property
     def restarts(self) -> bool:

@@ -13,6 +13,8 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Command, Reply
 
 FLUSH_ALL: Command = ("FLUSHALL",)
+RESET_STATISTICS: Command = ("CONFIG", "RESETSTAT")
+"""For a server whose data is replaced. Nothing else clears its count of replicated commands that failed."""
 SAVE_SNAPSHOT: Command = ("BGSAVE",)
 """Starts a snapshot. The server refuses while it writes another one, or rewrites its append-only file."""
 REWRITE_AOF: Command = ("BGREWRITEAOF",)

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from hashlib import sha1
 from typing import TYPE_CHECKING, Final, cast
 
 from shardwright.model.secret import Secret
@@ -274,6 +275,24 @@ def _dump(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
     return None if value is None else b"\0" + value + bytes(10)
 
 
+def _scan(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
+    """SCAN CURSOR COUNT N. The cursor is the number of keys that earlier pages had."""
+    first, end, keys = int(argv[1]), int(argv[1]) + int(argv[3]), [*s.store.values()]
+    return [str(end if end < len(keys) else 0).encode(), [*keys[first:end]]]
+
+
+def _summaries(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
+    """EVAL_RO of `key_digests.lua`, for the summaries of short strings. It does not show TTLs."""
+    lines = []
+    for key in argv[4:]:
+        value = s.store.get(key, s.clock.now())
+        if redirect(s, session, COMMANDS["get"], [b"GET", key], asking=False):
+            lines.append("?")
+        else:
+            lines.append("none" if value is None else f"string -1 {len(value)} {sha1(value).hexdigest()}")
+    return "\n".join(lines).encode()
+
+
 def _role(s: FakeServer, _session: Session, _argv: list[bytes]) -> Reply:
     c = s.copying
     if s.myself.replica:
@@ -325,6 +344,8 @@ COMMANDS: dict[str, Spec] = {
     "role": Spec(_role, 1, 1),
     "memory": Spec(_memory, 3, 3, keys=_second),
     "dump": Spec(_dump, 2, 2, keys=_one),
+    "scan": Spec(_scan, 4, 4),
+    "eval_ro": Spec(_summaries, 5),
     "cluster": Spec(cluster_commands.run, 2),
     "migrate": Spec(migration.migrate, 6, writes=True, keys=migration.keys_of),
 }
@@ -348,6 +369,11 @@ READS: Final = frozenset(
         "role",
         "memory",
         "dump",
+        "scan",
+        "eval_ro",
+        "watch",
+        "unwatch",
+        "time",
     }
 )
 CLUSTER_READS: Final = frozenset(

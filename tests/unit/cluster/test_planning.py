@@ -297,7 +297,7 @@ def test_no_failover_to_a_replica_that_lacks_its_primarys_keys(keys: int, refuse
         plan(spread, state)
     assert raised.value.code == "replica-lacks-keys"
     assert "499 of its 1,000 keys" in raised.value.message
-    assert "CLUSTER RESET HARD" in raised.value.hint
+    assert "--allow recopies-replica" in raised.value.hint
 
 
 def test_the_owner_of_most_slots_is_the_primary_of_a_shard() -> None:

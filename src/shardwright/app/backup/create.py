@@ -20,6 +20,7 @@ from shardwright.app.backup.data_access import (
     members,
     undisturbed,
     unfinished_restore,
+    without_differing_replicas,
 )
 from shardwright.app.backup.local_engine import local_engine
 from shardwright.app.backup.second_copy import Retention, copy_backup, read_destination
@@ -37,7 +38,6 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.run_context import RunContext
-from shardwright.ports import Transport
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of
 
@@ -53,19 +53,21 @@ class BackupPlan:
     shards: tuple[ShardState, ...]
 
 
-def plan_backup(session: Session, transport: Transport) -> BackupPlan:
+def plan_backup(session: Session, context: RunContext) -> BackupPlan:
     """Choose the server that copies each shard; changes nothing.
 
     Raises:
         ShardwrightError: the cluster is not whole or half restored, or a server lacks memory.
     """
+    transport = context.transport
     shards = session.mode.settled_shards(transport)
     if name := unfinished_restore(shards, transport):
         text = f"the cluster holds only a part of the backup {name}"
         raise PlanError("restore-unfinished", text, hint=f"{finish_restore(name)}  Then back up")
     loads = read_loads(transport, members(shards))
     memory = free_memory(session, loads)
-    return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in shards), shards)
+    sources = without_differing_replicas(session, shards, context)
+    return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in sources), shards)
 
 
 def preview_backup(session: Session) -> None:
@@ -73,7 +75,7 @@ def preview_backup(session: Session) -> None:
     read_destination(session.environment.spec, session.request.copy_to, session.request.via)
     session.find_servers()
     with session.context() as context:
-        session.notes += map(str, plan_backup(session, context.transport).steps)
+        session.notes += map(str, plan_backup(session, context).steps)
     session.pending = True
 
 
@@ -96,7 +98,7 @@ def save_set(session: Session) -> tuple[Path, BackupSet]:
     assert request.to is not None
     cluster, second = spec.name, read_destination(spec, request.copy_to, request.via)
     with undisturbed(session) as context:
-        plan = plan_backup(session, context.transport)
+        plan = plan_backup(session, context)
         resumed = interrupted_set(request.to, cluster) if request.resume else None
         folder = resumed or create_set(request.to, f"{cluster}-{session.run_id}", shared=bool(request.group))
         writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
@@ -161,7 +163,7 @@ def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSe
         if snapshots and _ownership(plan.shards) == _ownership(after):
             return _described(session, after, snapshots, copier)
         if left:
-            plan = plan_backup(session, copier.context.transport)
+            plan = plan_backup(session, copier.context)
     text = f"slots or primaries changed during the backup, {TRIES} times in a row"
     hint = f"wait until nothing changes the cluster, then back up again. To check: shardwright status {ENVIRONMENT}"
     raise ApplyError("backup-slots-moved", text, hint=hint)

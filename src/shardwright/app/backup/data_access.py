@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 
 from shardwright.adapters.logged_in_socket import logged_in
 from shardwright.app.session import Session
@@ -14,6 +15,8 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
+from shardwright.modes.replication.control.compare_replicas import differing_replicas
+from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
@@ -75,3 +78,11 @@ def finish_restore(begun: str) -> str:
     consent = "" if " --shard " in first else " --allow serves-partial-data"
     command = f"shardwright restore {ENVIRONMENT} --from DIRECTORY/{first}{consent}"
     return f"finish that restore (add any other options that you used): {command}"
+
+
+def without_differing_replicas(session: Session, shards: Sequence[ShardState], context: RunContext) -> list[ShardState]:
+    """The shards without the replicas that differ from their primaries. Warns of each."""
+    differing = differing_replicas({seat: shard.primary for shard in shards for seat in shard.replicas}, context)
+    for difference in differing.values():
+        session.warn(f"{difference}. It is not backed up [replica-differs]\n  hint: {recopy_hint()}")
+    return [replace(shard, replicas=tuple(s for s in shard.replicas if s not in differing)) for shard in shards]

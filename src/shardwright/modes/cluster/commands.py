@@ -22,7 +22,7 @@ from shardwright.model.slot_steps import CloseSlot, NameOwner
 from shardwright.model.wire import Command
 from shardwright.modes.cluster.migration_commands import SlotMark, set_slot
 from shardwright.ports import Addresses
-from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, config_set
+from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, RESET_STATISTICS, config_set
 
 
 def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
@@ -49,7 +49,7 @@ def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
             return (("CLUSTER", "MEET", at.host, at.peer_port, at.bus_port),)
         case Replicate(primary_id=primary_id):
             return (("CLUSTER", "REPLICATE", primary_id),)
-        case ForceFullResync():
+        case ForceFullResync():  # a write that changes the history; the full copy replaces the functions anyway
             return (FLUSH_FUNCTIONS,)
         case Failover():
             return (("CLUSTER", "FAILOVER"),)
@@ -61,6 +61,6 @@ def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
             return (("CLUSTER", "SETSLOT", slot, "STABLE"),)
         case Reset(keys=keys):
             emptied = (FLUSH_ALL,) if keys else ()
-            return (*emptied, ("CLUSTER", "RESET", "HARD"))
+            return (*emptied, ("CLUSTER", "RESET", "HARD"), RESET_STATISTICS)
         case _:
             raise ValueError(f"{type(step).__name__} has no fixed commands")

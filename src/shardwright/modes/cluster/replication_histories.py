@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.replication.key_counts import is_unexplained
 
 FEW = 1_000
 """If a primary has fewer keys, replicas are not checked: the keys are counted at slightly different moments."""
-LACKING_HINT = (
-    "if it became the primary, the missing keys would be lost. If clients have just written many keys, verify again. "
-    "Otherwise run CLUSTER RESET HARD on that replica, and the same command again: it then copies all keys"
-)
 
 
 def lacks_keys(replica: NodeState, primary: NodeState) -> bool:
-    """Whether a replica reports that it is in sync, but has less than half of its primary's keys."""
+    """Whether a replica reports that it is in sync, but has less than half of its primary's keys, lag aside."""
     in_step = replica.view.primary_link_up and not replica.view.syncing and not replica.view.loading
-    return in_step and primary.view.keys >= FEW and 2 * replica.view.keys < primary.view.keys
+    few = primary.view.keys >= FEW and 2 * replica.view.keys < primary.view.keys
+    return (
+        in_step
+        and few
+        and is_unexplained(primary.view.keys, replica.view.keys, primary.view.offset, replica.view.offset)
+    )
 
 
 def would_resync_partially(node: NodeState, primary: NodeState) -> bool:

@@ -116,7 +116,7 @@ class ClusterState:
 
     `merge_views` makes it from an `Observation`. Unusual data shows up here and raises no error.
 
-    The last four attributes are empty if their values are unknown.
+    The last five attributes are empty if their values are unknown.
 
     Attributes:
         nodes: the observed nodes, by seat.
@@ -134,6 +134,7 @@ class ClusterState:
         announce: new values of the announced IP and hostname, by directive, for servers that announce old ones.
         refused: settings that a server refused to change at runtime.
         memory: available bytes on the hosts of the servers.
+        differing: replicas whose data differs from their primary's, and how.
     """
 
     nodes: Mapping[Seat, NodeState]
@@ -150,11 +151,23 @@ class ClusterState:
     announce: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     refused: frozenset[tuple[Seat, str]] = frozenset()
     memory: Mapping[Seat, int] = field(default_factory=dict)
+    differing: Mapping[Seat, str] = field(default_factory=dict)
 
     @property
     def views(self) -> dict[Seat, NodeView]:
         """The view of each observed node."""
         return {seat: node.view for seat, node in self.nodes.items()}
+
+    @property
+    def links(self) -> dict[Seat, Seat]:
+        """The primary of each replica that is linked and has its full copy. Only primaries with slots count."""
+        found, by_id = {}, self.by_id
+        for seat, node in self.nodes.items():
+            primary = by_id.get(node.primary_id) if node.primary_id else None
+            linked = node.view.primary_link_up and not node.view.syncing and not node.view.loading
+            if primary is not None and primary.slots and linked:
+                found[seat] = primary.seat
+        return found
 
     def data_of(self, seat: Seat) -> NodeId:
         """The ID of the primary whose data a node has: its own ID if it is a primary."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
-from shardwright.model.plan import Configure, Replicate, Step
+from shardwright.model.plan import Configure, ForceFullResync, Replicate, Step
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
@@ -15,7 +15,7 @@ from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.accounts import hash_of
-from shardwright.server.commands import acl_set_user, config_set, config_set_all
+from shardwright.server.commands import RESET_STATISTICS, acl_set_user, config_set, config_set_all
 from shardwright.server.logins import admit_commands
 from shardwright.spec.model import Security
 
@@ -57,6 +57,10 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
             at = addresses.endpoint(primary)
             own = config_set(ANNOUNCED_IP, addresses.endpoint(node).host)  # see _DETACH
             return own, ("REPLICAOF", at.host, at.port), ("CONFIG", "REWRITE")  # it survives a restart
+        case ForceFullResync(primary=primary):
+            # As a primary, it starts a history of its own. In the transaction, no client or Sentinel sees that role.
+            at = addresses.endpoint(primary)
+            return ("MULTI",), ("REPLICAOF", "NO", "ONE"), ("REPLICAOF", at.host, at.port), RESET_STATISTICS, ("EXEC",)
         case Monitor(primary=primary):
             at = addresses.endpoint(primary)
             watch: Command = ("SENTINEL", "MONITOR", name, at.host, at.port, topology.quorum)

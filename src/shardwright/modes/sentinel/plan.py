@@ -15,11 +15,13 @@ from dataclasses import replace
 
 from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, Until, steps_of
+from shardwright.model.plan import Configure, Failover, ForceFullResync, Hazard, Phase, Plan, Replicate, Until, steps_of
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, Promote, StopMonitoring
+from shardwright.modes.replication.recopy import recopy_hazards
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
+from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
@@ -58,11 +60,13 @@ def plan(topology: Topology, state: State) -> Plan:
     state = replace(state, sentinels={**state.sentinels, **idle})
     leaving = tuple(leaving_phases(topology, state))
     rolled, hazards = rolling_restart(topology, state, primary)
+    recopies, recopy_risks = _recopies(topology, state, primary)
     phases = (
         *_repairs(state, primary, wrong),
         Phase("copy the primary", tuple(_replicas(topology, state, primary)), Until.REPLICATING, COPY_LIMIT),
         Phase("watch the primary", tuple(_watches(topology, state, primary)), Until.INTRODUCED, LIMIT),
         Phase("set the Sentinels", tuple(_options(topology, state)), Until.CONFIGURED, LIMIT),
+        *recopies,
         *(() if leaving else forget_phases(state)),
         *_settings(topology, state, primary, rolled),
         *rolled,
@@ -71,6 +75,7 @@ def plan(topology: Topology, state: State) -> Plan:
     hazards = (
         *vanished,
         *discarded_writes(topology, state, primary),
+        *recopy_risks,
         *hazards,
         *setting_hazards(topology, state.staying, lambda _: topology.name),
     )
@@ -117,6 +122,19 @@ def _replicas(topology: Topology, state: State, primary: Seat) -> Iterator[Repli
     return (
         Replicate(seat, primary) for seat in topology.nodes if seat != primary and state.servers[seat].primary != at
     )
+
+
+def _recopies(topology: Topology, state: State, primary: Seat) -> tuple[list[Phase], list[Hazard]]:
+    """A new full copy for each replica that differs from the primary, one after the other."""
+    linked = [seat for seat, followed in state.links.items() if followed == primary]
+    view = state.servers[primary]
+    phases, hazards = [], list[Hazard]()
+    for seat in topology.nodes:
+        if seat in linked and seat in state.differing:
+            require_sync_memory(primary, view.memory, state.memory.get(primary, 0))
+            phases.append(Phase("copy again", (ForceFullResync(seat, primary),), Until.REPLICATING, COPY_LIMIT))
+            hazards += recopy_hazards(seat, state.differing[seat], primary, view, len(linked) - 1)
+    return phases, hazards
 
 
 def _watches(topology: Topology, state: State, primary: Seat) -> Iterator[Monitor]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from shardwright.model.plan import Configure, Failover, Phase, Plan, Replicate, Restart, Step, Until
+from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Replicate, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price
 from shardwright.modes.replication.rates import COPIED_BYTES, START
 from shardwright.modes.replication.resync import Resync, backlog_advice, resync
@@ -36,7 +36,9 @@ def _resyncs(steps: Iterable[Step], state: State) -> Iterator[Resync]:
 
 
 def _phase(phase: Phase, state: State) -> PhasePrice:
-    copied = [state.servers[step.primary].memory for step in phase.steps if isinstance(step, Replicate)]
+    copied = [
+        state.servers[step.primary].memory for step in phase.steps if isinstance(step, Replicate | ForceFullResync)
+    ]
     back = [*_resyncs(phase.steps, state)]
     seconds = PHASE + max((size / COPIED_BYTES for size in copied), default=0.0) + sum(one.seconds for one in back)
     seconds += PREFERENCE * any(isinstance(step, Configure) and step.temporary for step in phase.steps)

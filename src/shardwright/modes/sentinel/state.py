@@ -153,6 +153,7 @@ class State:
         refused: settings that a server refused to change live.
         departed: addresses of servers and Sentinels on leaving hosts that no longer take part.
         memory: available memory in bytes on the hosts of the servers.
+        differing: replicas whose data differs from their primary's, and how.
     """
 
     servers: Mapping[Seat, ServerView]
@@ -162,6 +163,16 @@ class State:
     refused: frozenset[tuple[Seat, str]] = frozenset()
     memory: Mapping[Seat, int] = field(default_factory=dict)
     departed: frozenset[Address] = frozenset()
+    differing: Mapping[Seat, str] = field(default_factory=dict)
+
+    @property
+    def links(self) -> dict[Seat, Seat]:
+        """The primary of each replica that is linked and has its full copy."""
+        primaries = {view.at: seat for seat, view in self.servers.items() if view.primary is None}
+        linked = {
+            seat: view.primary for seat, view in self.servers.items() if view.primary_link_up and not view.syncing
+        }
+        return {seat: primaries[at] for seat, at in linked.items() if at is not None and at in primaries}
 
     @property
     def watches(self) -> dict[Seat, Watch]:

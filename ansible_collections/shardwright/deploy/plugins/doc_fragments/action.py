@@ -95,6 +95,9 @@ options:
   bandwidth:
     description: Limit for the data that is moved, in bytes per second, such as C(50mb).
     type: str
+  deep:
+    description: Compare every key of each replica with its primary, not only a sample.
+    type: bool
   reports:
     description: Directory of the reports, on the control machine. Default is C(reports).
     type: path

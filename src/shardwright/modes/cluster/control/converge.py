@@ -10,9 +10,10 @@ from dataclasses import dataclass, field, replace
 
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Forget, Phase, Plan, Until, steps_of
+from shardwright.model.plan import Failover, Forget, Phase, Plan, Until, steps_of
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
+from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.cluster.control.broken_move import close_broken_move
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
@@ -26,6 +27,7 @@ from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.fingerprint import basis
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
@@ -96,19 +98,22 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     first = await_views(topology, context)
     if await_earlier_run(topology, first, context):
         first = await_views(topology, context)
+    differing = differing_replicas(first.links, context, deep=context.deep)
+    if differing or context.deep:  # that took some time
+        first = await_views(topology, context)
     topology, state = refit(topology, first, context.transport)
     state = wait_for_forget_ban(topology, state, context)
-    _refuse_stale(saved_plan, topology, state, context)
+    _refuse_stale(saved_plan, topology, replace(state, differing=differing), context)
     with_defaults, known = restart_needs(topology, state, context.supervisor, context.transport)
     if with_defaults.settings != topology.settings:
         topology, state = with_defaults, read_state(with_defaults, context.transport)
     if still_settling(state) and not still_settling(first):  # a failover began between two looks
         topology, state = refit(topology, await_views(topology, context), context.transport)
-        _refuse_stale(saved_plan, topology, state, context)
+        _refuse_stale(saved_plan, topology, replace(state, differing=differing), context)
     if context.restarts:
         refuse_upgrade_path(state.views, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
-    state = _with_outdated(topology, state, consented, context)
+    state = replace(_with_outdated(topology, state, consented, context), differing=differing)
     made = plan(topology, state)
     forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}
     outcome = Outcome(topology, state, made, context.record, forgot, known)
@@ -147,11 +152,21 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
         seen = after if after is not None and not still_settling(after) else await_views(topology, context)
         outcome.state = _with_outdated(topology, seen, known, context)
         made = plan(topology, outcome.state)
+        if differing := _differing_successors(made, context):
+            seen = await_views(topology, context)
+            outcome.state = replace(_with_outdated(topology, seen, known, context), differing=differing)
+            made = plan(topology, outcome.state)
     raise ApplyError(
         "does-not-converge",
         f"after {rounds} phases there is still something to do: {made.phases[0].steps[:3]}",
         hint="something else changes this cluster at the same time; stop it and run again",
     )
+
+
+def _differing_successors(made: Plan, context: RunContext) -> dict[Seat, str]:
+    """The replicas that the next phase would promote, and that differ from their primaries."""
+    links = {step.node: step.primary for step in steps_of(made.phases[:1]) if isinstance(step, Failover)}
+    return differing_replicas(links, context)
 
 
 def _with_outdated(topology: Topology, state: ClusterState, known: RestartNeeds, context: RunContext) -> ClusterState:

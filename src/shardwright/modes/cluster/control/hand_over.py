@@ -7,6 +7,7 @@ majority, and the wait ends when the new primaries have their slots, not when th
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from shardwright.errors import ApplyError
 from shardwright.model.option_words import ENVIRONMENT
@@ -21,6 +22,7 @@ from shardwright.modes.cluster.shard_copies import leading_nodes, live_copies
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.stranded_primary import stranded
 from shardwright.modes.run_context import RunContext
 
@@ -31,7 +33,8 @@ LIMIT = 120.0
 def hand_over(topology: Topology, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
     """See `Mode.hand_over`."""
     topology, state = look_logged_in(topology, context)
-    made = _plan(topology, state, leaving)
+    links = {replica: primary for replica, primary in state.links.items() if primary in leaving}
+    made = _plan(topology, replace(state, differing=differing_replicas(links, context)), leaving)
     if not dry:
         require_consent(made, context.allowed)
         for phase in made.phases:
@@ -47,6 +50,8 @@ def _plan(topology: Topology, state: ClusterState, leaving: Collection[Seat]) ->
     hazards: list[Hazard] = []
     for shard, copies in zip(topology.shards, live_copies(topology, state), strict=True):
         primary, heirs = primaries.get(shard.name), [seat for seat in copies if seat in sound]
+        differences = [state.differing[seat] for seat in heirs if seat in state.differing]
+        heirs = [seat for seat in heirs if seat not in state.differing]
         if primary is None:
             hazards += [
                 stranded(seat, f"no primary of {shard.name} answers") for seat in shard.members if seat in leaving
@@ -54,7 +59,7 @@ def _plan(topology: Topology, state: ClusterState, leaving: Collection[Seat]) ->
         elif primary not in leaving:
             continue
         elif not heirs:
-            hazards.append(stranded(primary))
+            hazards.append(stranded(primary, *differences[:1]))
         elif votes <= shards // 2:
             hazards.append(stranded(primary, f"only {votes} of {shards} primaries can vote for its replica"))
         else:

@@ -28,6 +28,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.cluster.verify.users import users
+from shardwright.modes.replication.control.compare_replicas import differing_replicas, replica_findings
 from shardwright.modes.replication.silence_remedies import lacking_rights
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
@@ -118,6 +119,8 @@ def _foreseen(
     The supervisor reports which servers need a restart. Without one, only the servers' own views show it.
     """
     fitted, state = read_fitted_state(topology, transport)
+    differing = differing_replicas(state.links, replace(context, transport=transport), deep=context.deep)
+    state = replace(state, differing=differing)
     basis_of = basis(fitted, state)
     if context.supervisor is None:
         made = plan(fitted, state if context.closing else outdated_by_view(fitted, state))
@@ -326,6 +329,7 @@ def prove(
     if canary and state.nodes:
         extra += check_canaries(topology, state, context.transport, context.clock)
     extra += [*hidden_keys(state, context.transport), *_users(topology, state, context), *_logins(topology, context)]
+    extra += replica_findings(topology.name, state.links, context)
     extra += monitor_findings(state.views, context.transport)
     extra += context.encryption_findings(_all_seats(topology))
     report = verify(topology, state, extra)

@@ -18,9 +18,10 @@ from shardwright.modes.cluster.domain_losses import owners_gone, votes_missing
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.open_slots import stranded_keys
-from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
+from shardwright.modes.cluster.replication_histories import lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.server.limits import disk_hint
 
@@ -76,7 +77,7 @@ def refuse_replicas_without_keys(state: ClusterState, made: Plan) -> None:
                 "replica-lacks-keys",
                 f"{step.node} should replace its primary {step.primary}, but it has only {replica.view.keys:,} of its "
                 f"{primary.view.keys:,} keys",
-                hint=LACKING_HINT,
+                hint=recopy_hint(),
             )
 
 

@@ -1,12 +1,13 @@
 """Resets nodes that must be empty before they can join. This needs consent by name.
 
-Two kinds of nodes are reset:
+Three kinds of nodes are reset:
 
 - Nodes with keys that would be deleted when they join, and nodes that still list members of a former cluster. If a
   primary has lost its slots but still has their keys, and no other node owns them, it is not reset: it gets its slots
   back.
 - A member of each shard whose members all replicate other primaries. Only a reset turns such a replica into a primary.
   It drops the replica's copy, so there is a hazard if it is the last one.
+- Replicas whose data differs from their primary's. No other command makes every engine take a full copy.
 
 A reset is always *hard*. With its old ID, a node would still get messages from its former peers, and gossip would
 introduce both clusters to each other.
@@ -16,7 +17,7 @@ The phases after a reset are planned on `after_resets`, so that users see what a
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from shardwright.model.endpoint import NodeId
@@ -31,10 +32,16 @@ from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.plan.refusals import leftover_ids
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.recopy import recopy_hazards
+from shardwright.modes.replication.sync_memory import require_sync_memory
 
 
 def reset_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, tuple[Hazard, ...]]:
-    """The resets and their hazards. No phase if every node can join as it is."""
+    """The resets and their hazards. No phase if every node can join as it is.
+
+    Raises:
+        PlanError: ``sync-lacks-memory``.
+    """
     nodes = [state.nodes[node] for node in topology.nodes]
     steps, hazards = [], []
     for node in nodes:
@@ -47,9 +54,22 @@ def reset_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, 
             node = state.nodes[shard.primary]
             steps.append(Reset(node.seat, 0))
             hazards.extend(last_copy(node, state))
+    links = state.links
+    for seat in topology.nodes:
+        if seat in state.differing and seat in links and all(step.node != seat for step in steps):
+            steps.append(Reset(seat, 0))
+            hazards.extend(_recopy_hazards(seat, state))
     if not steps:
         return None, ()
     return Phase("reset", tuple(steps), Until.EMPTY, 30.0), tuple(hazards)
+
+
+def _recopy_hazards(replica: Seat, state: ClusterState) -> Iterator[Hazard]:
+    links = state.links
+    primary = state.nodes[links[replica]]
+    require_sync_memory(primary.seat, primary.view.memory_used, state.memory.get(primary.seat, 0))
+    others = sum(1 for seat in links if links[seat] == primary.seat and seat not in state.differing)
+    return recopy_hazards(replica, state.differing[replica], primary.seat, primary.view, others)
 
 
 def after_resets(state: ClusterState, emptied: Collection[Seat]) -> ClusterState:

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
-from shardwright.modes.cluster.replication_histories import LACKING_HINT, lacks_keys
+from shardwright.modes.cluster.replication_histories import lacks_keys
 from shardwright.modes.cluster.shard_copies import lag_of, primary_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.replication.silence_remedies import remedies, remedy
 
 LAG_LIMIT = 10 * 1024 * 1024
@@ -76,7 +77,7 @@ def _problem(replica: NodeState, primary: NodeState) -> _Problem | None:
         return (
             "replica-lacks-keys",
             f"reports that it is in sync with {primary.seat}, but has only {counts}",
-            LACKING_HINT,
+            recopy_hint(),
         )
     return None
 

@@ -1,4 +1,4 @@
-"""`KeyComparison`: compares every key of a replica with its primary's, while clients write. Read-only.
+"""`KeyComparison`: compares keys of a replica with its primary's, while clients write. Read-only.
 
 The two servers answer at different moments, so unequal answers are only a suspicion. To confirm it, the primary watches
 the key, the replica catches up and is read again, and the primary then says whether the key was written meanwhile. Two
@@ -7,8 +7,8 @@ equal reads of the primary would not be enough: a lock is set and deleted again 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
@@ -20,12 +20,10 @@ from shardwright.server.replies import number, parse_fields, text_of
 BATCH = 200
 """Keys or elements in one command."""
 STRING_PIECE = 256 * 1024
-TIMEOUT = 30.0
-"""Seconds for one exchange, and for the replica to catch up."""
 SECOND_LOOK = 0.5
 """Seconds before a difference is confirmed again. Fields of hashes expire by each server's own clock."""
 _REPLICATION: Command = ("INFO", "replication")
-_OPTIONAL: tuple[Command, ...] = (("READONLY",), ("CLIENT", "NO-TOUCH", "ON"))
+OPTIONAL: tuple[Command, ...] = (("READONLY",), ("CLIENT", "NO-TOUCH", "ON"))
 """Lets a cluster's replica answer, and keeps our reads out of the order of eviction. Not all servers have these."""
 
 
@@ -44,9 +42,10 @@ class Difference:
 
 @dataclass
 class KeyComparison:
-    """The comparison of one replica. It leaves the transport's connections in any database.
+    """The comparison of one replica.
 
     Attributes:
+        timeout: seconds for one exchange, and for the replica to catch up.
         total: keys that the primary had at the start.
         read: keys of the primary that were read so far.
         changing: keys that could not be judged, because clients wrote them meanwhile.
@@ -58,13 +57,13 @@ class KeyComparison:
     replica: Seat
     transport: Transport
     clock: Clock
+    timeout: float
     total: int = 0
     read: int = 0
     changing: int = 0
     unreadable: int = 0
     modules: int = 0
     _database: int = 0
-    _prelude: dict[Seat, list[Command]] = field(default_factory=dict)
 
     def differences(self, on_progress: Callable[[], None]) -> Iterator[Difference]:
         """Yield the confirmed differences: first among the primary's keys, then keys that only the replica has.
@@ -73,12 +72,6 @@ class KeyComparison:
             ComparisonError: a server did not answer, or the replica does not follow the primary any more.
         """
         seats = (self.primary, self.replica)
-        for seat, answer in self.transport.ask(dict.fromkeys(seats, _OPTIONAL), timeout=TIMEOUT).items():
-            if isinstance(answer, Silence):
-                raise ComparisonError(f"{seat}: {answer.detail}")
-            self._prelude[seat] = [
-                command for command, reply in zip(_OPTIONAL, answer, strict=True) if not isinstance(reply, ReplyError)
-            ]
         self._catch_up()
         loads = [ServerLoad.of(self._info(seat, ("INFO", "keyspace"))) for seat in seats]
         self.total = loads[0].keys
@@ -91,6 +84,17 @@ class KeyComparison:
                 yield from self._find_extra(keys)
                 on_progress()
         self._catch_up()
+
+    def confirm(self, suspects: Iterable[tuple[int, bytes]]) -> Iterator[Difference]:
+        """Yield the confirmed differences among these keys, which are given by database and name.
+
+        Raises:
+            ComparisonError: as for `differences`.
+        """
+        for database, key in suspects:
+            self._database = database
+            if how := self._confirm_summary(key):
+                yield Difference(database, key, how)
 
     def _compare(self, keys: list[bytes]) -> Iterator[Difference]:
         while keys:
@@ -178,8 +182,12 @@ class KeyComparison:
 
     def _unequal_replies(self, key: bytes, command: Command) -> tuple[bytes, bytes] | None:
         watching, before = self._on(self.primary, ("WATCH", key), command)
-        self._catch_up()
-        (copy,) = self._on(self.replica, command)
+        try:
+            self._catch_up()
+            (copy,) = self._on(self.replica, command)
+        except ComparisonError:  # the watch would abort the next transaction on this connection
+            self.transport.ask({self.primary: [("UNWATCH",)]}, timeout=self.timeout)
+            raise
         after, _, unchanged = self._on(self.primary, command, ("MULTI",), ("EXEC",))
         if _bytes(before) == _bytes(copy):
             return None
@@ -194,7 +202,7 @@ class KeyComparison:
     def _catch_up(self) -> None:
         """Wait until the replica has applied all that the primary has done so far."""
         primary = self._info(self.primary, _REPLICATION)
-        end = self.clock.now() + TIMEOUT
+        end = self.clock.now() + self.timeout
         while True:
             replica = self._info(self.replica, _REPLICATION)
             linked = replica.get("master_link_status") == "up" and primary.get("role") == "master"
@@ -204,7 +212,7 @@ class KeyComparison:
             if lag <= 0:
                 return
             if self.clock.now() > end:
-                raise ComparisonError(f"it is still {lag:,} bytes behind after {TIMEOUT:.0f} s")
+                raise ComparisonError(f"it is still {lag:,} bytes behind after {self.timeout:.0f} s")
             self.clock.sleep(0.005)
 
     def _latest_time(self) -> int:
@@ -238,14 +246,14 @@ class KeyComparison:
         return self._ask({seat: commands})[seat]
 
     def _ask(self, requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Sequence[Reply]]:
-        """Send commands to the current database. Each request sets up its connection, which may be a new one."""
+        """Send commands to the current database. Each request sets up its connection, and leaves it in database 0."""
         select: Command = ("SELECT", self._database)
-        batches = {seat: (*self._prelude[seat], select, *commands) for seat, commands in requests.items()}
+        batches = {seat: (*OPTIONAL, select, *commands, ("SELECT", 0)) for seat, commands in requests.items()}
         replies = {}
-        for seat, answer in self.transport.ask(batches, timeout=TIMEOUT).items():
+        for seat, answer in self.transport.ask(batches, timeout=self.timeout).items():
             if isinstance(answer, Silence):
                 raise ComparisonError(f"{seat}: {answer.detail}")
-            selected, *replies[seat] = answer[len(self._prelude[seat]) :]
+            selected, *replies[seat] = answer[len(OPTIONAL) : -1]
             if isinstance(selected, ReplyError):
                 raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
         return dict(replies)

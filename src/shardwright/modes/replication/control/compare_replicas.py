@@ -1,66 +1,138 @@
-"""`compare_replicas`: the findings of ``verify --deep``, in any mode. One replica at a time limits the load."""
+"""Compares replicas with their primaries, in any mode: for the proof, and before a failover or a backup.
+
+All replicas are sampled at once. A deep comparison reads one replica at a time, which limits the load.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 from itertools import islice
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.report import Finding, Severity
-from shardwright.model.shard_state import ShardState
+from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.modes.replication.control.compare_keys import ComparisonError, Difference, KeyComparison
-from shardwright.ports import Clock, Transport
+from shardwright.modes.replication.control import sample_replicas as sampling
+from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
+from shardwright.modes.replication.control.sample_replicas import Counts, Links, Sample
+from shardwright.modes.replication.recopy import recopy_hint
+from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import printable
 
 EXAMPLES = 5
 """Differences after which the comparison of a replica ends."""
+DEEP_TIMEOUT = 30.0
+"""Seconds for one exchange of a deep comparison, and for the replica to catch up."""
 _PHASE = "compare replicas"
-_AGAIN = f"shardwright verify {ENVIRONMENT} --deep"
 
 
-def compare_replicas(
-    shards: Sequence[ShardState], transport: Transport, clock: Clock, progress: Progress
-) -> list[Finding]:
-    """Compare every key of each replica that is in sync. Do not use the transport for anything else afterwards."""
-    comparisons = [KeyComparison(s.primary, replica, transport, clock) for s in shards for replica in s.replicas]
-    progress(ProgressEvent(Moment.STARTED, _PHASE, count(len(comparisons), "replica")))
-    findings = [finding for comparison in comparisons for finding in _findings(comparison, progress)]
-    failed = any(finding.severity is Severity.ERROR for finding in findings)
-    progress(ProgressEvent(Moment.FAILED if failed else Moment.FINISHED, _PHASE))
-    return findings
+@dataclass
+class _Result:
+    """What is known of one replica. The counts of `sample` are confirmed; `keys` are the confirmed differences."""
+
+    comparison: KeyComparison
+    sample: Sample
+    keys: list[Difference] = field(default_factory=list)
+
+    @property
+    def difference(self) -> str:
+        """A sentence that says how the replica differs; empty if no difference was found."""
+        parts = []
+        if self.sample.errors:
+            parts.append(f"it could not run {count(self.sample.errors, 'replicated command')} (see its log)")
+        for database, (wanted, found) in self.sample.counts.items():
+            parts.append(f"it has {count(found, 'key')} in database {database}, not {wanted:,}")
+        parts += map(_worded, self.keys)
+        if len(self.keys) == EXAMPLES:
+            parts.append("there may be more")
+        replica, primary = self.comparison.replica, self.comparison.primary
+        return f"{replica} differs from its primary {primary}: {'; '.join(parts)}" if parts else ""
 
 
-def uncompared(subject: str, reason: str) -> Finding:
-    """The finding for a comparison that did not get to its end."""
-    hint = f"when all servers answer and no slot moves: {_AGAIN}"
-    return Finding("replica-uncompared", Severity.ERROR, subject, f"{subject} was not compared in full: {reason}", hint)
+def differing_replicas(links: Links, context: RunContext, *, deep: bool = False) -> dict[Seat, str]:
+    """The replicas that differ from their primaries, each with a sentence that says how."""
+    results = _compare(links, context, deep=deep)
+    return {result.comparison.replica: result.difference for result in results if result.difference}
 
 
-def _findings(comparison: KeyComparison, progress: Progress) -> Iterator[Finding]:
-    replica, primary = str(comparison.replica), comparison.primary
+def replica_findings(name: str, links: Links, context: RunContext) -> list[Finding]:
+    """The findings of the comparison, for the deployment `name`."""
+    results = _compare(links, context, deep=context.deep)
+    findings = [finding for result in results for finding in _findings(result, deep=context.deep)]
+    if findings or not results:
+        return findings
+    keys = count(sum(result.sample.read for result in results), "key")
+    text = f"{count(len(results), 'replica')} match: key counts in each database, a sample of {keys}, and no failed commands"
+    return [Finding("replicas-match", Severity.OK, name, text)]
 
+
+def _compare(links: Links, context: RunContext, *, deep: bool) -> list[_Result]:
+    if not links:
+        return []
+    samples = sampling.sample_replicas(links, context.transport)
+    _confirm_counts(links, samples, context)
+    timeout = DEEP_TIMEOUT if deep else sampling.TIMEOUT
+    results = [
+        _Result(KeyComparison(primary, replica, context.transport, context.clock, timeout), samples[replica])
+        for replica, primary in links.items()
+    ]
+    if deep:
+        context.progress(ProgressEvent(Moment.STARTED, _PHASE, count(len(results), "replica")))
+    for result in results:
+        if deep:
+            _collect(result, _all_differences(result.comparison, context.progress))
+        elif result.sample.suspects:
+            _collect(result, result.comparison.confirm(result.sample.suspects))
+    if deep:
+        context.progress(ProgressEvent(Moment.FINISHED, _PHASE))
+    return results
+
+
+def _confirm_counts(links: Links, samples: dict[Seat, Sample], context: RunContext) -> None:
+    """Keep only the unequal counts that two later looks show, too."""
+    for _ in range(2):
+        suspects = {replica: primary for replica, primary in links.items() if samples[replica].counts}
+        if not suspects:
+            return
+        context.clock.sleep(SECOND_LOOK)
+        for replica, later in sampling.count_keys(suspects, context.transport)[0].items():
+            sample = samples[replica]
+            confirmed: Counts = {db: counts for db, counts in later.counts.items() if db in sample.counts}
+            sample.counts, sample.failure = confirmed, sample.failure or later.failure
+
+
+def _all_differences(comparison: KeyComparison, progress: Progress) -> Iterator[Difference]:
     def show_progress() -> None:
         done = min(comparison.read, comparison.total)
-        progress(ProgressEvent(Moment.WAITING, _PHASE, f"keys of {replica}", done, comparison.total))
+        progress(ProgressEvent(Moment.WAITING, _PHASE, f"keys of {comparison.replica}", done, comparison.total))
 
-    differences: list[Difference] = []
+    return comparison.differences(show_progress)
+
+
+def _collect(result: _Result, differences: Iterator[Difference]) -> None:
     try:
-        differences.extend(islice(comparison.differences(show_progress), EXAMPLES))
+        for difference in islice(differences, EXAMPLES):
+            result.keys.append(difference)
     except ComparisonError as error:
-        yield uncompared(replica, printable(str(error)))
-        if not differences:
-            return
-    if differences:
-        amount = f"{EXAMPLES} or more keys" if len(differences) == EXAMPLES else count(len(differences), "key")
-        text = f"{replica} differs from its primary {primary} in {amount}: {'; '.join(map(_worded, differences))}"
-        hint = "do not fail over to it, or back it up. To copy it again: shardwright explain replica-differs"
-        yield Finding("replica-differs", Severity.ERROR, replica, text, hint)
-    elif comparison.unreadable:
-        yield uncompared(replica, f"{count(comparison.unreadable, 'read')} met keys that the servers do not serve")
-    else:
-        text = f"{replica} has the same keys, types, values and TTLs as {primary}: {count(comparison.read, 'key')} read"
+        result.sample.failure = str(error)
+
+
+def _findings(result: _Result, *, deep: bool) -> Iterator[Finding]:
+    comparison, failure = result.comparison, result.sample.failure
+    replica = str(comparison.replica)
+    if deep and comparison.unreadable and not failure:
+        failure = f"{count(comparison.unreadable, 'read')} met keys that the servers do not serve"
+    if result.difference:
+        yield Finding("replica-differs", Severity.ERROR, replica, result.difference, recopy_hint(deep=deep))
+    elif failure:
+        text = f"{replica} was not compared in full: {printable(failure)}"
+        hint = f"fix that; then: shardwright verify {ENVIRONMENT}" + (" --deep" if deep else "")
+        yield Finding("replica-uncompared", Severity.ERROR if deep else Severity.WARNING, replica, text, hint)
+    elif deep:
+        keys = count(comparison.read, "key")
+        text = f"{replica} has the same keys, types, values and TTLs as {comparison.primary}: {keys} read"
         if comparison.changing:
             text += f"; clients wrote {comparison.changing:,} meanwhile, which could not be judged"
         if comparison.modules:

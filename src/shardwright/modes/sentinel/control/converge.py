@@ -6,15 +6,17 @@ wait has a time limit.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from itertools import count
 
 from shardwright.errors import ApplyError
-from shardwright.model.plan import Plan
+from shardwright.model.plan import Failover, ForceFullResync, Plan, steps_of
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
+from shardwright.model.seat import Seat
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.stale_plan import refuse_unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
@@ -68,13 +70,16 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
         ApplyError: ``step-refused``, ``wait-timed-out``, ``restart-failed``, ``does-not-converge``.
     """
     state = await_settled(topology, context)
+    differing = differing_replicas(state.links, context, deep=context.deep)
+    if differing or context.deep:  # that took some time
+        state = await_settled(topology, context, repairing=bool(unsettled(state)))
     if saved_plan is not None:  # a failover or another change may have happened since the plan was checked
-        refuse_unreviewed(plan(topology, state).phases, saved_plan.steps)
+        refuse_unreviewed(plan(topology, replace(state, differing=differing)).phases, saved_plan.steps)
     topology, state, known = restart_needs(topology, state, context)
     if context.restarts:
         refuse_upgrade_path(state.servers, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
-    first = made = plan(topology, _judged(topology, state, consented, context))
+    first = made = plan(topology, _judged(topology, state, consented, differing, context))
     runner, rounds = PhaseRunner(topology, context, consented), ROUNDS + len(first.phases)
     for turn in count(1):
         require_consent(made, context.allowed)
@@ -86,13 +91,21 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
             raise ApplyError("does-not-converge", text, hint=hint)
         runner.carry_out(made.phases[0], state)
         state = await_settled(topology, context, repairing=bool(unsettled(state)))
-        made = plan(topology, _judged(topology, state, consented, context))
+        copied = {step.node for step in made.phases[0].steps if isinstance(step, ForceFullResync)}
+        differing = {seat: how for seat, how in differing.items() if seat not in copied}
+        made = plan(topology, _judged(topology, state, consented, differing, context))
+        successors = {step.node: step.primary for step in steps_of(made.phases[:1]) if isinstance(step, Failover)}
+        if late := differing_replicas(successors, context):
+            differing, state = differing | late, await_settled(topology, context)
+            made = plan(topology, _judged(topology, state, consented, differing, context))
     return Outcome(topology, first, await_contact("replicas", CONTACT_LIMIT, topology, context), known)
 
 
-def _judged(topology: Topology, state: State, known: RestartNeeds, context: RunContext) -> State:
+def _judged(
+    topology: Topology, state: State, known: RestartNeeds, differing: Mapping[Seat, str], context: RunContext
+) -> State:
     """The state for the planner. It lists servers that need a restart only if this run may restart them."""
-    state = with_clients(topology, state, context.transport)
+    state = replace(with_clients(topology, state, context.transport), differing=differing)
     return known.add(topology, state) if context.restarts else state
 
 

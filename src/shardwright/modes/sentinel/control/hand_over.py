@@ -6,10 +6,12 @@ Such a primary can't follow the new one for long. So the phases do not wait unti
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.stranded_primary import stranded
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
@@ -23,7 +25,8 @@ from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 def hand_over(topology: Topology, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
     """See `Mode.hand_over`. The Sentinels may do it first: a primary that refuses writes also refuses PING."""
     state = await_failover_end(topology, context)
-    made = _plan(topology, state, leaving)
+    links = {replica: primary for replica, primary in state.links.items() if primary in leaving}
+    made = _plan(topology, replace(state, differing=differing_replicas(links, context)), leaving)
     if not dry:
         require_consent(made, context.allowed)
         runner = PhaseRunner(topology, context, RestartNeeds(), whole=False)
@@ -43,6 +46,6 @@ def _plan(topology: Topology, state: State, leaving: Collection[Seat]) -> Plan:
         return Plan((), (stranded(primary, f"{silent[0]} does not answer"),), "")
     for seat, server in state.servers.items():
         follows = server.primary == state.servers[primary].at and server.primary_link_up
-        if follows and seat not in leaving and not server.failing:
+        if follows and seat not in leaving and not server.failing and seat not in state.differing:
             return Plan(switchover_phases(topology, state, primary, seat), (), "")
-    return Plan((), (stranded(primary),), "")
+    return Plan((), (stranded(primary, *[*state.differing.values()][:1]),), "")

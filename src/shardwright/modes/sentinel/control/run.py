@@ -15,6 +15,7 @@ from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.control.compare_replicas import differing_replicas, replica_findings
 from shardwright.modes.replication.stale_plan import unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
@@ -88,6 +89,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
         topology, state, known = restart_needs(topology, state, context)
         state = known.add(topology, state) if context.restarts else state
     restarts, expected = rejected_sentinels.forecast(topology, state, context)
+    expected = replace(expected, differing=differing_replicas(state.links, context, deep=context.deep))
     made = plan(topology, with_clients(topology, expected, context.transport))
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *made.phases, *logins.after)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
@@ -205,6 +207,7 @@ def _prove(
     found = [*extra_findings]
     if canary and state.servers:
         found += try_writes(topology, state, context.transport)
+    found += replica_findings(topology.name, state.links, context)
     found += check_passwords(topology, state, context)
     found += check_proxies(topology, state, context.transport)
     found += monitor_findings(state.servers, context.transport)

@@ -29,6 +29,9 @@ argument_specs:
       shardwright_bandwidth:
         description: Limit for the data that is moved, in bytes per second, such as C(50mb).
         type: str
+      shardwright_deep:
+        description: Compare every key of each replica with its primary, not only a sample.
+        type: bool
       shardwright_reports:
         description: Directory of the reports, on the control machine. Default is C(reports).
         type: path
