@@ -75,7 +75,7 @@ def test_a_drill_that_is_killed_has_failed(tmp_path: Path, monkeypatch: pytest.M
         assert run("backup", ".").exit_code == 0
         drill = ("backup", "drill", str(tmp_path), "--reports", str(tmp_path / "reports"))
         assert run(*drill).exit_code == 0
-        assert killed(2, "after", "tool", *drill).returncode == -9
+        assert killed(1, "after", "tool", *drill).returncode == -9
         assert verified() == (1, {"recovery-point", "recovery-time", "backup-drill-failed"})
         assert run(*drill).exit_code == 0
         assert verified() == (0, {"recovery-point", "recovery-time"})

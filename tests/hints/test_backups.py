@@ -177,7 +177,8 @@ def broken_off(site: Site, line: str = RESTORE) -> str:
 
 
 def test_a_restore_that_failed_is_finished_before_the_next_backup(site: Site) -> None:
-    assert succeeds(advised("restore-failed", broken_off(site), "shardwright")).count(" primary ") == 3
+    status = prints(advised("restore-failed", broken_off(site), "shardwright"))
+    assert (status.count(" primary "), "[restore-unfinished]" in status) == (3, True), status
     assert None in site.clients().mget_nonatomic([*KEYS])
     succeeds(advised("restore-unfinished", prints(BACKUP), "shardwright").replace("DIRECTORY", "sets"))
     assert site.clients().mget_nonatomic([*KEYS]) == [*KEYS.values()]

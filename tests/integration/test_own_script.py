@@ -278,6 +278,9 @@ def test_a_dry_run_only_warns_of_a_backup_that_an_earlier_operation_may_fetch(ba
     after = asking(bare, write(bare, "later.py", 'server.shell("true")\ncluster()\n'), *words)
     assert (error_codes(alone), alone.code != 0) == (["backups-unreadable"], True), alone
     assert ("[backups-unreadable]" in after.out, after.code) == (True, 0), after
+    bare.write(bare.spec().replace("security: {password: {env: SHARDWRIGHT_PASSWORD}}", ""))
+    refused = asking(bare, "later.py", *words)
+    assert (error_codes(refused), refused.code != 0) == (["restore-needs-password"], True), refused
 
 
 def test_one_backup_is_not_restored_into_two_clusters(bare):

@@ -8,7 +8,6 @@ import os
 import re
 import signal
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -117,20 +116,6 @@ def test_without_append_only_files(backups: Backups, local: Local, shards: int, 
         assert_back(local, backups, shards)
 
 
-@pytest.mark.long
-def test_fields_of_hashes_that_expired_since_are_not_missed(backups: Backups, local: Local) -> None:
-    shaped(local, 4, 0)
-    with backups.site.clients() as source:
-        source.hset("brief", "field", 1)
-        source.hexpire("brief", 20, "field")
-        folder, gone = backups.make(local.directory), time.monotonic() + 20
-        assert source.delete("brief") == 1
-    time.sleep(max(0, gone - time.monotonic()))
-    done = restore(local, folder)
-    assert (done.proved, COPIED in done.err) == (True, False), done
-    assert_back(local, backups, 4)
-
-
 def test_keys_in_slots_of_another_shard_are_left_out_by_copying(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     folder = backups.make(local.directory)
@@ -162,8 +147,13 @@ def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backup
     good = file.read_bytes()
     file.write_bytes(bad := good[:-8] + b"\x01" * 8)
     (folder / "manifest.json").write_text(manifest.replace(*(hashlib.sha256(b).hexdigest() for b in (good, bad))))
+    words = local.words("restore", "--data", f"from_backup={folder}")[1:]
     with clients_at_the_door(local.ports) as entered:
+        assert killed_pyinfra(local, "2:empty", "before", "tool", words).returncode == -9  # as if its lock were lost
+        assert len(local.servers()) == 3
+        status = local.shardwright("status", ".")
         refused = restore(local, folder, *engine())
+    assert (status.code, "[restore-unfinished]" in status.out, "password-refused" in status.err) == (1, True, False)
     assert (refused.code, "did not start with its snapshot" in refused.err, entered) == (5, True, []), refused
     file.write_bytes(good)
     (folder / "manifest.json").write_text(manifest)

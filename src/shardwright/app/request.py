@@ -176,7 +176,7 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
         *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via"),
         *("bandwidth", "server", "reports"),
     ),
-    Command.BACKUP_DRILL: (*_BACKUP_FILES, "reports"),
+    Command.BACKUP_DRILL: (*_BACKUP_FILES, "allow", "reports"),
 }
 """The options of each verb."""
 

@@ -122,13 +122,26 @@ def run(environment: Environment, request: Request, front_end: FrontEnd) -> Outc
             record_refusal(environment, request, front_end, error)
             raise
         front_end.begun(session)
-        try:
-            return run_stages(session, stages_of(request))
-        except ShardwrightError as error:
-            if not request.dry or not (earlier := _may_supply(error, front_end)):
-                raise
-            note = f"warning: unless {earlier} before it changes that, the run stops: {error.message} [{error.code}]"
-            return Outcome(notes=(note,), changed=True)
+        if request.dry:
+            return _preview(session, stages_of(request), front_end)
+        return run_stages(session, stages_of(request))
+
+
+def _preview(session: Session, stages: Iterable[Stage], front_end: FrontEnd) -> Outcome:
+    """Run the stages of a preview. It only warns of a refusal that may be gone by the time of the run."""
+    try:
+        return run_stages(session, stages)
+    except ShardwrightError as error:
+        if not (earlier := _may_supply(error, front_end)):
+            raise
+        note = f"warning: unless {earlier} before it changes that, the run stops: {error.message} [{error.code}]"
+        awaits_backup = _ENDED_BY[error.code] is Command.BACKUP and session.request.from_backup is not None
+    if not awaits_backup:
+        return Outcome(notes=(note,), changed=True)
+    from shardwright.app.restore.stages import stages_without_backup
+
+    rest = _preview(session, stages_without_backup(session.request), front_end)
+    return replace(rest, notes=(note, *rest.notes), changed=True)
 
 
 def _may_supply(error: ShardwrightError, front_end: FrontEnd) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from shardwright.app.environment import Environment
     from shardwright.app.session import Session
-    from shardwright.model.placement import PlaceForecast
+    from shardwright.model.placement import HostResources, PlaceForecast
     from shardwright.model.seat import Seat
     from shardwright.platforms.hosts.control.seed_files import SeedFiles
 
@@ -39,6 +39,9 @@ class Site(Protocol):
 
     def data(self, session: Session) -> tuple[str, bool]:
         """What holds data, in words, or empty; and whether that is marked as an unfinished restore."""
+
+    def resources(self) -> dict[str, HostResources]:
+        """What each host has for its servers, by its name, as of the last inspection; empty for pods."""
 
     def seed_files(self, session: Session) -> SeedFiles | None:
         """What puts snapshots into the servers' directories; None if that is impossible here."""

@@ -4,12 +4,35 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from shardwright.app.restore.unfinished import closed, keeps_clients_out, locked_out, unfinished_findings
 from shardwright.app.session import Session
+from shardwright.errors import ObservationError
 from shardwright.model.report import Report
 
 
 def status(session: Session) -> Report:
     """Report what one look at the servers finds. A silent server is a finding, not an error."""
+    try:
+        report = _look(session)
+    except ObservationError as error:
+        if error.code != "password-refused" or not keeps_clients_out(session):
+            raise
+    else:
+        if _any_answers(report) or not keeps_clients_out(session):
+            return report
+    session.use(closed(session.environment), session.platform)
+    report = _look(session)
+    others = (finding for finding in report.findings if finding.code != "restore-unfinished")
+    return session.told(replace(report, findings=(locked_out(session.environment.spec.name), *others)))
+
+
+def _look(session: Session) -> Report:
     with session.context() as context:
         report = session.mode.status(context)
-    return session.told(replace(report, findings=(*session.platform.findings(), *report.findings)))
+        restoring = unfinished_findings(session, context.transport) if _any_answers(report) else ()
+    return session.told(replace(report, findings=(*restoring, *session.platform.findings(), *report.findings)))
+
+
+def _any_answers(report: Report) -> bool:
+    rows = (row for shard in report.shards for row in (shard.primary, *shard.replicas))
+    return any(row is not None and row.role != "silent" for row in rows)

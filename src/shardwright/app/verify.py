@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
+from shardwright.app.restore.unfinished import unfinished_findings
 from shardwright.app.session import Session
-from shardwright.model.report import Finding, Severity
-from shardwright.model.wire import Silence
-from shardwright.modes.run_context import RunContext
-from shardwright.server.commands import RESTORING
 
 
 def verify(session: Session) -> None:
@@ -22,7 +19,7 @@ def verify(session: Session) -> None:
         session.found += recovery_findings(spec.name, spec.backup)
     session.find_servers()
     with session.context() as context:
-        findings = (*session.findings(), *_half_restored(session, context))
+        findings = (*session.findings(), *unfinished_findings(session, context.transport))
         session.proof = session.mode.verify(context, extra_findings=findings)
 
 
@@ -35,12 +32,3 @@ def drift(session: Session) -> None:
     session.find_servers()
     with session.context() as context:
         session.proof = session.mode.drift(context, hosts=session.platform.drift())
-
-
-def _half_restored(session: Session, context: RunContext) -> tuple[Finding, ...]:
-    """Return an error if a server has the restore marker."""
-    asked = dict.fromkeys(session.mode.servers.nodes, (("EXISTS", RESTORING),))
-    if not any(not isinstance(a, Silence) and a[0] == 1 for a in context.transport.ask(asked, timeout=2.0).values()):
-        return ()
-    text, hint = "a restore has not finished, so keys are missing", "run the same restore again: it continues"
-    return (Finding("restore-unfinished", Severity.ERROR, session.environment.spec.name, text, hint),)

@@ -33,6 +33,15 @@ class Room:
     free: int | None
 
 
+def drill_hazards(snapshots: Sequence[ShardSnapshot], portion: int, here: int) -> Iterator[Hazard]:
+    """Yield a hazard if `here` bytes are too few for the largest shard, and a copy of up to `portion` bytes of it."""
+    largest = max(snapshots, key=lambda snapshot: snapshot.memory)
+    need = largest.memory + min(largest.memory, portion)
+    if need > here:
+        text = f"this machine has room for {size(here)}, and {largest.shard} needs about {size(need)}"
+        yield Hazard("exceeds-memory", "this machine", text)
+
+
 def memory_hazards(
     snapshots: Sequence[ShardSnapshot],
     shards: Sequence[ShardState],

@@ -60,6 +60,31 @@ class SaveSnapshot:
 
 
 @dataclass(frozen=True, slots=True)
+class RestoredKeys:
+    """What became of the keys of a backup.
+
+    Attributes:
+        keys: how many are in the cluster now.
+        existing: how many of those were there already, and were not replaced.
+        expired: how many were left out, because their time to live has run out.
+    """
+
+    keys: int = 0
+    existing: int = 0
+    expired: int = 0
+
+    def __add__(self, other: RestoredKeys) -> RestoredKeys:
+        return RestoredKeys(self.keys + other.keys, self.existing + other.existing, self.expired + other.expired)
+
+    @property
+    def remarks(self) -> str:
+        """Text to append to a sentence about `keys`; empty if all keys were written."""
+        existing = f"; {self.existing:,} of them existed already" if self.existing else ""
+        expired = f"; {count(self.expired, 'key')} expired since the backup" if self.expired else ""
+        return existing + expired
+
+
+@dataclass(frozen=True, slots=True)
 class SnapshotCounts:
     """What the engine's own check tool counted in a snapshot: keys, keys with an expiry, and function libraries."""
 

@@ -35,6 +35,14 @@ class Placement:
 
 
 @dataclass(frozen=True, slots=True)
+class HostResources:
+    """What a host gives to its servers: the engine's `version`, or empty; and `memory` in bytes, or 0, if unknown."""
+
+    version: str
+    memory: int
+
+
+@dataclass(frozen=True, slots=True)
 class PlaceForecast:
     """What a deploy would do at one place, such as a host.
 

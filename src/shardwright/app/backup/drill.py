@@ -1,12 +1,17 @@
-"""The use case `backup drill`: proves that a backup can be restored, in a throw-away cluster on this machine."""
+"""The use case `backup drill`: proves that a backup can be restored, in a throw-away cluster on this machine.
+
+The keys take the way of a restore, and get its proof. But the cluster is emptied after each portion of them, so this
+machine needs little more memory than the largest shard.
+"""
 
 from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import groupby
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -15,20 +20,43 @@ from shardwright.app.backup.local_engine import local_engine, product_of_program
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
-from shardwright.app.restore.keys import open_backup, restore
+from shardwright.app.restore.keys import key_copy, key_writers, load_functions, loaded, open_backup
 from shardwright.app.run import Outcome, run_stages
 from shardwright.app.session import Session
+from shardwright.backups.control.ask_servers import ask, read_functions
 from shardwright.backups.control.backup_directory import find_set, newer_torn_set
+from shardwright.backups.control.restore_keys import failed
+from shardwright.backups.control.restore_proof import (
+    ServerWatch,
+    differing_samples,
+    missing_functions,
+    missing_keys,
+    require_none,
+)
+from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.control.snapshot_keys import Batch, read_batches
+from shardwright.backups.control.snapshot_server import SEAT, available_memory
 from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
+from shardwright.backups.restore_hazards import drill_hazards
 from shardwright.backups.retention import torn_finding
-from shardwright.model.backup import BackupSet
+from shardwright.model.backup import RestoredKeys, ShardSnapshot
+from shardwright.model.consent import missing_consent
+from shardwright.model.option_words import for_apply
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
 from shardwright.model.secret import Secret
+from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, duration
+from shardwright.modes.cluster.control.databases import DatabaseTransport
+from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.ports import Transport
+from shardwright.server.commands import FLUSH_ALL
 from shardwright.spec.load import loads
 
+SHARDS = 3
+PORTION = 128 << 20
+"""About how many bytes of keys the throw-away cluster holds at a time."""
 SPEC = """\
 name: {name}
 engine: {engine}
@@ -55,29 +83,75 @@ def drill_backup(environment: Environment, place: Path, request: Request, progre
         backup = source.backup
         torn = newer_torn_set(place, source.folder, environment.spec.name)
         passed_over = [torn_finding(torn, backup)] if torn else []
-        with local_engine(request.server) as program, _throw_away_cluster(program, backup, environment) as made:
+        with local_engine(request.server) as program, _throw_away_cluster(program, environment) as made:
 
             def restore_and_verify(session: Session) -> None:
+                hazards = tuple(drill_hazards(backup.shards, PORTION, available_memory()))
+                if refusal := missing_consent(hazards, request.allow, "the drill"):
+                    raise refusal
                 began = time.monotonic()
                 with session.context() as context:
                     session.mode.deploy(context, extra_findings=(), saved_plan=None)
-                    restore(session, source, program)
-                    measured.seconds, measured.keys = time.monotonic() - began, backup.keys
-                    took = duration(measured.seconds)
-                    text = f"{count(backup.keys, 'key')} of {backup.name}, made {backup.made}, were restored in {took}"
-                    restored = Finding("restored", Severity.INFO, backup.cluster, text)
-                    session.proof = session.mode.verify(context, extra_findings=(restored, *passed_over))
+                    restored = _restore(session, context, source, program)
+                    measured.seconds, measured.keys = time.monotonic() - began, restored.keys
+                    text = f"{count(restored.keys, 'key')} of {backup.name}, made {backup.made}, were restored"
+                    text += f" in {duration(measured.seconds)}{restored.remarks}"
+                    finding = Finding("restored", Severity.INFO, backup.cluster, text)
+                    session.proof = session.mode.verify(context, extra_findings=(finding, *passed_over))
 
-            outcome = run_stages(Session(made, HostsPlatform(), request, progress), (restore_and_verify,))
+            session = Session(made, HostsPlatform(), request, progress, wording=for_apply)
+            outcome = run_stages(session, (restore_and_verify,))
         measured.report = outcome.report
     return outcome
 
 
+def _restore(session: Session, context: RunContext, source: SetReader, program: Path) -> RestoredKeys:
+    transport = context.transport
+    shards = session.mode.settled_shards(transport)
+    watch = ServerWatch((shard.primary for shard in shards), transport)
+    restored, functions = RestoredKeys(), dict[str, bytes]()
+    for snapshot in source.backup.shards:
+        with loaded(source, snapshot, program, context) as reader:
+            restored += _try_keys(session, context, snapshot, reader, shards)
+            functions |= read_functions(reader, SEAT)
+    load_functions(shards, functions, transport)
+    require_none(missing_functions(shards, functions, transport))
+    for text in watch.losses():
+        raise failed(text)
+    return restored
+
+
+def _try_keys(
+    session: Session, context: RunContext, snapshot: ShardSnapshot, reader: Transport, shards: Sequence[ShardState]
+) -> RestoredKeys:
+    """Write, prove and delete each portion. All go to database 0: most engines have no other one in a cluster."""
+    transport, copy = context.transport, key_copy(snapshot, context)
+    for database, portion in _portions(snapshot, read_batches(reader)):
+        with key_writers(session, shards, transport, replace=False) as writers:
+            copy.write((replace(batch, database=0) for batch in portion), writers)
+        require_none(differing_samples(writers, DatabaseTransport(reader, database)))
+        require_none(missing_keys(writers, snapshot.counts.expiring, exact=True, marked=False))
+        for shard in shards:
+            ask(transport, shard.primary, FLUSH_ALL)
+    return copy.result()
+
+
+def _portions(snapshot: ShardSnapshot, batches: Iterator[Batch]) -> Iterator[tuple[int, Iterator[Batch]]]:
+    """Split the batches of each database into parts of about `PORTION` bytes in memory."""
+    average, total = snapshot.memory // max(1, snapshot.counts.keys), 0
+
+    def place(batch: Batch) -> tuple[int, int]:
+        nonlocal total
+        total += max(average * len(batch.rows), sum(len(value) for _, _, value in batch.rows))
+        return batch.database, total // PORTION
+
+    return ((database, portion) for (database, _), portion in groupby(batches, place))
+
+
 @contextmanager
-def _throw_away_cluster(program: Path, backup: BackupSet, environment: Environment) -> Iterator[Environment]:
-    """Provide the environment of new servers on this machine: one for each shard of the backup, and at least three."""
-    password, ports = secrets.token_hex(32), free_ports(max(3, len(backup.shards)))
-    databases = max(shard.databases for shard in backup.shards)
+def _throw_away_cluster(program: Path, environment: Environment) -> Iterator[Environment]:
+    """Provide the environment of new servers on this machine."""
+    password, ports = secrets.token_hex(32), free_ports(SHARDS)
     named = ", ".join(map(str, ports))
     text = SPEC.format(
         name=environment.spec.name, engine=product_of_program(program), shards=len(ports), address=ADDRESS, ports=named
@@ -85,6 +159,6 @@ def _throw_away_cluster(program: Path, backup: BackupSet, environment: Environme
     spec, _ = loads(text, env={"PASSWORD": password})
     with (
         TemporaryDirectory(prefix="shardwright-") as directory,
-        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock(), databases),
+        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock()),
     ):
         yield replace(environment, spec=spec, warnings=())

@@ -6,9 +6,11 @@ import platform
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from shardwright.app.session import Session
 from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bundle.lookup import default_bundle, facts_of
 
@@ -40,6 +42,13 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
             text = f"the bundled engine does not run on this machine: {done.stderr.strip()}"
             raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
         yield target / facts.server
+
+
+def keep_local_engine(session: Session) -> Path:
+    """Like `local_engine`, but until the session's stages end. The request then names it, so it is unpacked only once."""
+    program = session.resources.enter_context(local_engine(session.request.server))
+    session.request = replace(session.request, server=program)
+    return program
 
 
 def product_of_program(program: Path) -> str:

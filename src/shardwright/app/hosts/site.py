@@ -15,7 +15,7 @@ from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError, merged
 from shardwright.model.consent import missing_consent
 from shardwright.model.drill import DrillTarget
-from shardwright.model.placement import PlaceForecast
+from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
@@ -208,6 +208,12 @@ class HostSite:
         full = [instance for blueprint, state in seen for instance in instances_with_data(blueprint, state)]
         found = f"{count(len(full), 'server')} run or have data, such as {full[0].name}" if full else ""
         return found, any(state.restoring for _, state in seen)
+
+    def resources(self) -> dict[str, HostResources]:
+        """See `Site.resources`."""
+        from shardwright.platforms.hosts.changes.host_resources import resources_of  # only restores need it
+
+        return {host.spec.name: resources_of(*host.seen) for host in self.included if host.seen is not None}
 
     def seed_files(self, session: Session) -> SeedFiles:
         """See `Site.seed_files`."""

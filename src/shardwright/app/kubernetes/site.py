@@ -16,7 +16,7 @@ from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.certificates import Certificates
 from shardwright.model.consent import missing_consent
-from shardwright.model.placement import PlaceForecast
+from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.plan import Hazard
 from shardwright.model.progress import Progress
 from shardwright.model.run import Command
@@ -137,6 +137,10 @@ class PodSite:
             return "", False
         self.platform.running()  # finds their addresses
         return f"there are {len(claims)} volume claims, such as {min(claims)}", is_closed(api, spec.name)
+
+    def resources(self) -> dict[str, HostResources]:
+        """Empty: it is not known yet where pods will run."""
+        return {}
 
     def seed_files(self, session: Session) -> None:  # noqa: ARG002 - as in `Site`
         """None: shardwright writes no files to volumes."""

@@ -24,22 +24,30 @@ from shardwright.app.backup.data_access import (
     undisturbed,
     unfinished_restore,
 )
-from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.backup.local_engine import keep_local_engine
 from shardwright.app.request import Request
+from shardwright.app.restore.preflight import require_running_fit
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
-from shardwright.backups.control.restore_keys import KeyWriter, StreamKeyWriter, failed, restore_keys
-from shardwright.backups.control.restore_proof import differing_samples, missing_data, require_none
+from shardwright.backups.control.restore_keys import KeyCopy, KeyWriter, StreamKeyWriter, failed
+from shardwright.backups.control.restore_proof import (
+    ServerWatch,
+    differing_samples,
+    missing_functions,
+    missing_keys,
+    require_none,
+)
 from shardwright.backups.control.set_reader import SetReader, open_set
-from shardwright.backups.control.snapshot_keys import read_keys
+from shardwright.backups.control.snapshot_keys import read_batches, read_keys
 from shardwright.backups.control.snapshot_server import SEAT, SLOWEST, available_memory, loaded_snapshot
+from shardwright.backups.control.snapshot_trial import engine_older
 from shardwright.backups.restore_hazards import Room, memory_hazards
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.auth_state import DEFAULT
-from shardwright.model.backup import BackupSet, LoadFunctions, RestoreShard, SaveSnapshot, ShardSnapshot
+from shardwright.model.backup import BackupSet, LoadFunctions, RestoredKeys, RestoreShard, SaveSnapshot, ShardSnapshot
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Hazard, Phase, Until
+from shardwright.model.plan import Phase, Until
 from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
@@ -94,7 +102,7 @@ def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, c
             hint = f"{finish_restore(begun)}  or give up its data: {remove}"
             raise PlanError("restore-unfinished", text, hint=hint)
         if not (begun or closed):
-            _require_empty(shards, transport)
+            require_empty(shards, transport)
     require_memory(session, backup.shards, shards, transport)
     return RestorePlan(backup, shards, snapshots_needed(session, shards))
 
@@ -105,7 +113,8 @@ def snapshots_needed(session: Session, shards: Sequence[ShardState]) -> tuple[Sa
     return tuple(SaveSnapshot(shard.primary) for shard in shards if persistence.save and not persistence.aof)
 
 
-def _require_empty(shards: Sequence[ShardState], transport: Transport) -> None:
+def require_empty(shards: Sequence[ShardState], transport: Transport) -> None:
+    """Raise ``restore-not-empty`` if a primary has keys or functions."""
     for seat, load in read_loads(transport, (shard.primary for shard in shards)).items():
         if (libraries := len(read_functions(transport, seat))) or load.keys:
             text = f"the cluster is not empty: {seat} has {load.keys:,} keys and {libraries} function libraries"
@@ -122,41 +131,43 @@ def require_memory(
     adds: bool = False,
 ) -> None:
     """Raise ``hazard-not-allowed`` if the data may not fit. See `memory_hazards`."""
-    hazards = lacking_memory(session, snapshots, shards, transport, here=available_memory(), adds=adds)
+    require_room(session, snapshots, shards, read_rooms(session, members(shards), transport), adds=adds)
+
+
+def require_room(
+    session: Session,
+    snapshots: Sequence[ShardSnapshot],
+    shards: Sequence[ShardState],
+    rooms: Mapping[Seat, Room],
+    *,
+    adds: bool = False,
+) -> None:
+    """Like `require_memory`, for servers whose memory is known."""
+    hazards = tuple(memory_hazards(snapshots, shards, rooms, available_memory(), adds=adds))
     if refusal := missing_consent(hazards, session.request.allow, "the restore"):
         raise refusal
 
 
-def lacking_memory(
-    session: Session,
-    snapshots: Sequence[ShardSnapshot],
-    shards: Sequence[ShardState],
-    transport: Transport,
-    *,
-    here: int,
-    adds: bool = False,
-) -> tuple[Hazard, ...]:
-    """Return the `memory_hazards` of the servers as they are now."""
-    infos = {seat: read_info(transport, seat) for seat in members(shards)}
+def read_rooms(session: Session, seats: Sequence[Seat], transport: Transport) -> dict[Seat, Room]:
+    """Return the memory of the servers as they are now."""
+    infos = {seat: read_info(transport, seat) for seat in seats}
     loads = {seat: ServerLoad.of(info) for seat, info in infos.items()}
     free, pods = free_memory(session, loads), session.environment.spec.kubernetes
-    rooms = {
+    return {
         seat: Room(loads[seat].memory, number(info, "maxmemory"), seat.name if pods else seat.host, free.get(seat))
         for seat, info in infos.items()
     }
-    return tuple(memory_hazards(snapshots, shards, rooms, here, adds=adds))
 
 
-def restore(session: Session, source: SetReader, server: Path | None = None) -> RestorePlan:
-    """Start or resume the restore of a set into a running cluster. For `server`, see `local_engine`.
+def restore(session: Session, source: SetReader) -> tuple[RestorePlan, RestoredKeys]:
+    """Start or resume the restore of a set into a running cluster.
 
     Raises:
-        ShardwrightError: see `plan_restore` and `write_backup`.
+        ShardwrightError: see `plan_restore`, `require_running_fit` and `write_backup`.
     """
     with undisturbed(session) as context:
-        plan = plan_restore(session, source.backup, context.transport)
-        write_backup(session, context, source, plan, server)
-    return plan
+        plan = _checked_plan(session, source, context.transport)
+        return plan, write_backup(session, context, source, plan)
 
 
 def preview(session: Session, source: SetReader) -> tuple[RestoreShard | LoadFunctions | SaveSnapshot, ...]:
@@ -164,11 +175,27 @@ def preview(session: Session, source: SetReader) -> tuple[RestoreShard | LoadFun
     session.find_servers()
     with session.context() as context:
         if not session.request.shard:
-            return plan_restore(session, source.backup, context.transport).steps
+            return _checked_plan(session, source, context.transport).steps
         snapshot = source.shard(session.request.shard)
-        shards = session.mode.settled_shards(context.transport)
-        require_memory(session, [snapshot], shards, context.transport, adds=True)
+        _checked_shards(session, source, snapshot, context.transport)
     return (_step(snapshot),)
+
+
+def _checked_plan(session: Session, source: SetReader, transport: Transport) -> RestorePlan:
+    plan = plan_restore(session, source.backup, transport)
+    require_running_fit(session, source, source.backup.shards, plan.targets, transport)
+    return plan
+
+
+def _checked_shards(
+    session: Session, source: SetReader, snapshot: ShardSnapshot, transport: Transport
+) -> tuple[ShardState, ...]:
+    """Return the shards of the cluster, if they can take one more snapshot."""
+    shards = session.mode.settled_shards(transport)
+    require_memory(session, [snapshot], shards, transport, adds=True)
+    owners = [shard for shard in shards if shard.slots & snapshot.slots]
+    require_running_fit(session, source, [snapshot], owners, transport)
+    return shards
 
 
 def omissions(source: SetReader, spec: ClusterSpec) -> Iterator[Finding]:
@@ -180,9 +207,7 @@ def omissions(source: SetReader, spec: ClusterSpec) -> Iterator[Finding]:
         yield Finding("not-restored", Severity.WARNING, spec.name, text, "add them to users there, and deploy")
 
 
-def write_backup(
-    session: Session, context: RunContext, source: SetReader, plan: RestorePlan, server: Path | None
-) -> None:
+def write_backup(session: Session, context: RunContext, source: SetReader, plan: RestorePlan) -> RestoredKeys:
     """Carry out a plan, and prove the result. Until then, a key in the cluster notes that the restore has not ended.
 
     Raises:
@@ -190,21 +215,33 @@ def write_backup(
     """
     transport, keeper, replace = context.transport, note_keeper(plan.targets), CONSENT in context.allowed
     functions: dict[str, bytes] = {}
-    before = primaries(plan.targets, transport)
-    with local_engine(server) as program, _writers(session, plan.targets, transport, replace=replace) as writers:
+    restored = RestoredKeys()
+    watch = ServerWatch((shard.primary for shard in plan.targets), transport)
+    program = keep_local_engine(session)
+    with key_writers(session, plan.targets, transport, replace=replace) as writers:
         for snapshot in plan.backup.shards:
-            with loaded(source, snapshot, program, writers, context) as reader:
+            with loaded(source, snapshot, program, context) as reader:
+                require_readable(reader, writers[0])
+                session.admitted += (str(_step(snapshot)),)
                 ask(transport, keeper, begin_restore(plan.backup.name))
-                write_keys(snapshot, reader, writers, context)
-                require_none(fault for writer in writers for fault in differing_samples(writer, reader))
+                restored += write_keys(snapshot, reader, writers, context)
+                require_none(differing_samples(writers, reader))
                 functions |= read_functions(reader, SEAT)
-    for shard in plan.targets:
-        ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
+    session.admitted += tuple(str(step) for step in plan.steps if not isinstance(step, RestoreShard))
+    load_functions(plan.targets, functions, transport)
     alone = not replace and "serves-partial-data" not in context.allowed  # otherwise, there may be keys of clients
-    require_none(missing_data(writers, functions, plan.backup.expiring, exact=alone, marked=True))
+    require_none(missing_keys(writers, plan.backup.expiring, exact=alone, marked=True))
+    require_none(missing_functions(plan.targets, functions, transport))
     with _saved(plan.saves, keeper, plan.backup, context):
-        _require_unchanged(before, session, transport)
+        _require_no_losses(watch, session, transport)
         ask(transport, keeper, END_RESTORE)
+    return restored
+
+
+def load_functions(shards: Sequence[ShardState], functions: Mapping[str, bytes], transport: Transport) -> None:
+    """Load these libraries on each primary. For errors, see `ask`."""
+    for shard in shards:
+        ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
 
 
 @contextmanager
@@ -215,54 +252,50 @@ def _saved(saves: Sequence[SaveSnapshot], keeper: Seat, backup: BackupSet, conte
     save([step for step in saves if step.node == keeper], backup, context)
 
 
-def primaries(shards: Sequence[ShardState], transport: Transport) -> dict[str, tuple[str, int]]:
-    """Return values that change when a primary loses keys. Key counts can't show that, because keys also expire."""
-    infos = {str(shard.primary): read_info(transport, shard.primary) for shard in shards}
-    return {name: (info.get("run_id", ""), number(info, "evicted_keys")) for name, info in infos.items()}
-
-
-def _require_unchanged(
-    before: Mapping[str, tuple[str, int]], session: Session, transport: Transport, *, clients: bool = False
-) -> None:
+def _require_no_losses(watch: ServerWatch, session: Session, transport: Transport, *, clients: bool = False) -> None:
     """With `clients` that write meanwhile, a cache may evict keys as it always does."""
-    after = primaries(session.mode.settled_shards(transport), transport)
-    for name, (process, _) in sorted(before.items() - after.items()):
-        if not clients or name not in after or after[name][0] != process:
-            raise failed(f"{name} has restarted, been replaced, or evicted keys during the restore")
-        session.warn(f"{name} has evicted keys during the restore")
+    primaries = {shard.primary for shard in session.mode.settled_shards(transport)}
+    for seat in watch.seats:
+        if seat not in primaries:
+            raise failed(f"{seat} has been replaced during the restore")
+    for text in watch.losses(evictions=not clients):
+        raise failed(text)
+    for text in watch.losses() if clients else ():
+        session.warn(text)
 
 
-def restore_shard(session: Session, source: SetReader, name: str, server: Path | None = None) -> RestoreShard:
+def restore_shard(session: Session, source: SetReader, name: str) -> RestoredKeys:
     """Write the keys of a single shard that the cluster lacks. Existing keys are kept, so clients can keep working.
 
-    A marker key lists the unfinished restores. For `server`, see `local_engine`.
+    A marker key lists the unfinished restores.
 
     Raises:
         ShardwrightError: the set has no such shard, the cluster is not whole, or rejects or loses a key.
     """
     snapshot, option = source.shard(name), f" --shard {name}"
-    with undisturbed(session) as context, local_engine(server) as program:
+    with undisturbed(session) as context:
         transport = context.transport
-        shards = session.mode.settled_shards(transport)
+        shards = _checked_shards(session, source, snapshot, transport)
         keeper, begun = note_keeper(shards), unfinished_restore(shards, transport).split("; ")
         others = [note for note in begun if note and not note.endswith(option)]
         begin = begin_restore("; ".join((*others, source.backup.name + option)))
-        require_memory(session, [snapshot], shards, transport, adds=True)
         owners = [shard for shard in shards if shard.slots & snapshot.slots]
-        before = primaries(owners, transport)
+        watch = ServerWatch((shard.primary for shard in owners), transport)
         with (
-            _writers(session, shards, transport, replace=CONSENT in context.allowed) as writers,
-            loaded(source, snapshot, program, writers, context) as reader,
+            key_writers(session, shards, transport, replace=CONSENT in context.allowed) as writers,
+            loaded(source, snapshot, keep_local_engine(session), context) as reader,
         ):
+            require_readable(reader, writers[0])
+            session.admitted += (str(_step(snapshot)),)
             ask(transport, keeper, begin)
-            write_keys(snapshot, reader, writers, context)
-            if differing := [text for writer in writers for text in differing_samples(writer, reader)]:
-                session.warn(f"{differing[0]}; that is right only if a client has changed it")
+            restored = write_keys(snapshot, reader, writers, context)
+            if differing := next(differing_samples(writers, reader), ""):
+                session.warn(f"{differing}; that is right only if a client has changed it")
         saves = snapshots_needed(session, [shard for shard in shards if shard in owners or shard.primary == keeper])
         with _saved(saves, keeper, source.backup, context):
-            _require_unchanged(before, session, transport, clients=True)
+            _require_no_losses(watch, session, transport, clients=True)
             ask(transport, keeper, begin_restore("; ".join(others)) if others else END_RESTORE)
-    return _step(snapshot)
+    return restored
 
 
 def _step(snapshot: ShardSnapshot) -> RestoreShard:
@@ -270,9 +303,10 @@ def _step(snapshot: ShardSnapshot) -> RestoreShard:
 
 
 @contextmanager
-def _writers(
+def key_writers(
     session: Session, shards: Sequence[ShardState], transport: Transport, *, replace: bool
 ) -> Iterator[list[KeyWriter]]:
+    """Provide a writer for each shard, with a connection of its own."""
     with ExitStack() as streams:
         opened = (streams.enter_context(closing(CommandStream(partial(connect, session, s.primary)))) for s in shards)
         yield [
@@ -282,19 +316,17 @@ def _writers(
 
 
 @contextmanager
-def loaded(
-    source: SetReader, snapshot: ShardSnapshot, program: Path, writers: Sequence[KeyWriter], context: RunContext
-) -> Iterator[Transport]:
-    """Provide a throw-away server with a snapshot whose values the cluster can read, and report the step."""
+def loaded(source: SetReader, snapshot: ShardSnapshot, program: Path, context: RunContext) -> Iterator[Transport]:
+    """Provide a throw-away server with a snapshot, and report the step."""
     context.progress(ProgressEvent(Moment.STARTED, str(_step(snapshot))))
     with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
         context.require_lock()
-        _require_readable(reader, writers[0])
         yield reader
     context.progress(ProgressEvent(Moment.FINISHED, str(_step(snapshot))))
 
 
-def _require_readable(reader: Transport, writer: KeyWriter) -> None:
+def require_readable(reader: Transport, writer: KeyWriter) -> None:
+    """Raise ``restore-engine-older`` if the primary can't read the values of the throw-away server."""
     _, rows = next(read_keys(reader), (0, []))
     if not rows:
         return
@@ -304,13 +336,20 @@ def _require_readable(reader: Transport, writer: KeyWriter) -> None:
     except ShardwrightError as error:
         if reason_of(error.message) is not RefusalReason.UNREADABLE_VALUE:
             raise
-        text = f"the cluster can't read the values of the engine on this machine: {error.message}; nothing was written"
-        hint = "install the cluster's engine on this machine, and name its redis-server or valkey-server: --server FILE"
-        raise PlanError("restore-engine-older", text, hint=hint) from error
+        raise engine_older(error.message) from error
 
 
-def write_keys(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWriter], context: RunContext) -> None:
-    """Run `restore_keys` with progress and the bandwidth limit, and compare its count with the manifest."""
+def write_keys(
+    snapshot: ShardSnapshot, reader: Transport, writers: Sequence[KeyWriter], context: RunContext
+) -> RestoredKeys:
+    """Copy all keys of a snapshot. For errors, see `KeyCopy`."""
+    copy = key_copy(snapshot, context)
+    copy.write(read_batches(reader), writers)
+    return copy.result()
+
+
+def key_copy(snapshot: ShardSnapshot, context: RunContext) -> KeyCopy:
+    """Return a `KeyCopy` that reports its progress, and keeps to the bandwidth limit."""
     limit, step = BandwidthLimit(context.clock, context.bytes_per_second), _step(snapshot)
     progress = spaced(context.progress, context.clock.now)
 
@@ -318,9 +357,7 @@ def write_keys(snapshot: ShardSnapshot, reader: Transport, writers: Sequence[Key
         progress(ProgressEvent(Moment.WAITING, str(step), "", keys, step.keys))
         limit.spend(size)
 
-    found, wanted = restore_keys(reader, snapshot.slots, writers, sent), step.keys - snapshot.counts.expiring
-    if found < wanted:
-        raise failed(f"{snapshot.file} has {found:,} keys without a time to live, and its manifest says {wanted:,}")
+    return KeyCopy(snapshot, sent)
 
 
 def save(steps: Sequence[SaveSnapshot], backup: BackupSet, context: RunContext) -> None:

@@ -9,18 +9,19 @@ import shlex
 from collections.abc import Callable, Sequence
 from functools import partial, reduce
 from operator import or_, sub
-from pathlib import Path
 
-from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.backup.local_engine import keep_local_engine
 from shardwright.app.restore import keys as restore
+from shardwright.app.restore.preflight import require_running_fit
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.control.restore_keys import HiddenKeyWriter, failed
-from shardwright.backups.control.restore_proof import differing_samples, missing_data, require_none
+from shardwright.backups.control.restore_proof import ServerWatch, differing_samples, missing_keys, require_none
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import read_keys
 from shardwright.backups.control.snapshot_server import loaded_snapshot
 from shardwright.errors import PlanError
+from shardwright.model.backup import ShardSnapshot
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import worded
@@ -62,11 +63,11 @@ def restore_lost(session: Session, context: RunContext, source: SetReader) -> tu
         return (Finding("not-restored", Severity.WARNING, spec.name, _why_no_keys(made), hint),)
     if refusal := missing_consent(made.hazards, context.allowed, "the restore"):
         raise refusal
-    before = restore.primaries(made.shards, transport)
+    watch = ServerWatch((shard.primary for shard in made.shards), transport)
 
     def check() -> None:
-        if restore.primaries(made.shards, transport) != before:
-            raise failed(f"{' or '.join(before)} has restarted, or evicted keys during the restore")
+        for text in watch.losses():
+            raise failed(text)
 
     refill(made, context, lambda: _write(session, context, source, made.shards, check), check)
     text = f"the slots {{}} are restored from {source.backup.name}; writes after {source.backup.made} are missing"
@@ -76,11 +77,16 @@ def restore_lost(session: Session, context: RunContext, source: SetReader) -> tu
 
 def _plan(session: Session, context: RunContext, source: SetReader) -> Refill:
     assert isinstance(session.mode, ClusterMode)
-    made = plan_refill(session.mode.topology, context, partial(_shards_with_keys, source, session.request.server))
+    made = plan_refill(session.mode.topology, context, partial(_shards_with_keys, session, source))
     if made.shards:
         _require_slots(source, reduce(or_, (shard.slots for shard in made.shards)))
         restore.require_memory(session, source.backup.shards, made.shards, context.transport)
+        require_running_fit(session, source, _snapshots_for(source, made.shards), made.shards, context.transport)
     return made
+
+
+def _snapshots_for(source: SetReader, shards: Sequence[ShardState]) -> list[ShardSnapshot]:
+    return [snapshot for snapshot in source.backup.shards if any(snapshot.slots & shard.slots for shard in shards)]
 
 
 def _why_no_keys(made: Refill) -> str:
@@ -97,16 +103,15 @@ def _require_slots(source: SetReader, slots: SlotSet) -> None:
         raise PlanError("backup-damaged", f"{source.folder} lacks the lost slots {lacking}", hint=hint)
 
 
-def _shards_with_keys(source: SetReader, server: Path | None, slots: SlotSet) -> list[str]:
+def _shards_with_keys(session: Session, source: SetReader, slots: SlotSet) -> list[str]:
     """The shards of the backup with keys in these slots. Its manifest can't tell: it counts no keys that expire."""
     _require_slots(source, slots)
     found = []
-    with local_engine(server) as program:
-        for snapshot in source.backup.shards:
-            if wanted := snapshot.slots & slots:
-                with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
-                    if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
-                        found.append(snapshot.shard)
+    for snapshot in source.backup.shards:
+        if wanted := snapshot.slots & slots:
+            with source.plain(snapshot.file) as file, loaded_snapshot(keep_local_engine(session), file) as reader:
+                if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
+                    found.append(snapshot.shard)
     return found
 
 
@@ -118,11 +123,11 @@ def _write(
     for shard in shards:
         ask(transport, shard.primary, FLUSH_ALL)
     writers = [HiddenKeyWriter(shard, transport, check=check) for shard in shards]
-    with local_engine(session.request.server) as program:
-        for snapshot in (one for one in backup.shards if any(one.slots & shard.slots for shard in shards)):
-            with restore.loaded(source, snapshot, program, writers, context) as reader:
-                restore.write_keys(snapshot, reader, writers, context)
-                require_none(fault for writer in writers for fault in differing_samples(writer, reader))
-    require_none(missing_data(writers, {}, backup.expiring, exact=True, marked=False))
+    for snapshot in _snapshots_for(source, shards):
+        with restore.loaded(source, snapshot, keep_local_engine(session), context) as reader:
+            restore.require_readable(reader, writers[0])
+            restore.write_keys(snapshot, reader, writers, context)
+            require_none(differing_samples(writers, reader))
+    require_none(missing_keys(writers, backup.expiring, exact=True, marked=False))
     check()
     restore.save(restore.snapshots_needed(session, shards), backup, context)

@@ -7,62 +7,44 @@ killed, the hosts show where it was: see `server.restore_access`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import partial
 
 from shardwright.app.backup.data_access import unfinished_restore
 from shardwright.app.environment import Environment
-from shardwright.app.restore.keys import omissions, plan_restore, write_backup
-from shardwright.app.restore.seed_boot import SeedBoot, obstacle, way
+from shardwright.app.restore.keys import omissions, plan_restore, require_room, write_backup
+from shardwright.app.restore.planned_servers import Hosts, planned_rooms, planned_shards, planned_targets
+from shardwright.app.restore.preflight import require_copyable, require_fit
+from shardwright.app.restore.seed_boot import SeedBoot, memory_obstacle, obstacle, way
+from shardwright.app.restore.unfinished import accepts
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_loads
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ApplyError, PlanError
-from shardwright.model.auth_state import DEFAULT
-from shardwright.model.login import Login
+from shardwright.model.backup import RestoredKeys
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.report import Finding, Severity
-from shardwright.model.seat import Seat
-from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.seed_files import SeedFiles
 from shardwright.ports import Transport
 from shardwright.server import restore_access
-from shardwright.server.accounts import hash_of
-from shardwright.server.replies import text_of
 
 SECONDS = 10.0
 
 
-@dataclass
+@dataclass(frozen=True)
 class Rebuild:
     """One rebuild.
 
     Attributes:
         environment: the environment as `cluster.yml` describes it.
         source: the backup set.
-        complete: whether the data is restored, so that clients may be let in.
-        copied: the steps that have copied keys, in the words of plans.
     """
 
     environment: Environment
     source: SetReader
-    complete: bool = False
-    copied: tuple[str, ...] = ()
-
-    @property
-    def closed(self) -> Environment:
-        """The environment during the restore, while clients can't log in."""
-        spec = self.environment.spec
-        return replace(self.environment, spec=replace(spec, security=restore_access.closed(spec.security, spec.name)))
-
-    @property
-    def way(self) -> str:
-        """How the backup will be restored, as far as that is known before the servers run."""
-        return way(obstacle(self.environment, self.source))
 
     @property
     def opening(self) -> Environment:
@@ -71,8 +53,8 @@ class Rebuild:
         return replace(self.environment, spec=replace(spec, security=restore_access.opening(spec.security, spec.name)))
 
 
-def require_no_data(session: Session, rebuild: Rebuild) -> None:
-    """Refuse places that have data of their own. Notes it if an earlier run has restored everything.
+def require_no_data(session: Session) -> bool:
+    """Refuse places that have data of their own. Return whether an earlier run has restored everything.
 
     That run was interrupted while it let clients in.
 
@@ -80,9 +62,33 @@ def require_no_data(session: Session, rebuild: Rebuild) -> None:
         PlanError: ``restore-not-empty``.
     """
     found, unfinished = session.site.data(session)
-    if found and not unfinished:
-        require_opening(session, found)
-        rebuild.complete = True
+    if not found or unfinished:
+        return False
+    require_opening(session, found)
+    return True
+
+
+def require_possible(session: Session, rebuild: Rebuild, hosts: Hosts) -> str:
+    """Refuse a backup that the new servers could not take. Changes nothing. Return how it would be restored.
+
+    Raises:
+        ShardwrightError: see `require_fit`, `require_room` and `require_copyable`.
+    """
+    environment, source, snapshots = rebuild.environment, rebuild.source, rebuild.source.backup.shards
+    targets, rooms = planned_targets(environment, hosts), planned_rooms(environment, hosts)
+    require_fit(source, snapshots, targets)
+    why = obstacle(environment, source, targets[0].versions)
+    if why := why or memory_obstacle(environment, snapshots, rooms, session.request.allow):
+        require_room(session, snapshots, planned_shards(environment), rooms)
+        require_copyable(session, source, snapshots, targets)
+    return way(why)
+
+
+def discard_unloaded_snapshots(session: Session) -> bool:
+    """Empty the seeds that an earlier run has left down, so that they can start. Return whether there were any."""
+    _, unfinished = session.site.data(session)
+    files = session.site.seed_files(session) if unfinished else None
+    return files is not None and files.discard_unloaded()
 
 
 def require_opening(session: Session, found: str) -> None:
@@ -93,7 +99,7 @@ def require_opening(session: Session, found: str) -> None:
     """
     with session.context() as context:
         seats = (*session.mode.servers.nodes, *session.mode.client_seats)
-        if _accepts(context.transport, seats, context.security.login):
+        if accepts(context.transport, seats, context.security.login, SECONDS):
             return
     name = session.environment.spec.name
     hint = (
@@ -102,15 +108,6 @@ def require_opening(session: Session, found: str) -> None:
         "--from DIRECTORY --allow serves-partial-data"
     )
     raise PlanError("restore-not-empty", f"{name} exists already: {found}", hint=hint)
-
-
-def _accepts(transport: Transport, seats: Iterable[Seat], login: Login | None) -> bool:
-    """Return whether one of the servers lists this password. A login would not show it: open servers accept any."""
-    assert login is not None
-    answers = transport.ask(dict.fromkeys(seats, (("ACL", "LIST"),)), timeout=SECONDS).values()
-    lists = (answer[0] for answer in answers if not isinstance(answer, Silence))
-    lines = (text_of(line).split() for listed in lists if isinstance(listed, list) for line in listed)
-    return any(words[1] == (login.user or DEFAULT) and f"#{hash_of(login.password)}" in words for words in lines)
 
 
 def is_restored(session: Session, transport: Transport) -> bool:
@@ -137,29 +134,30 @@ def fill(session: Session, rebuild: Rebuild) -> None:
     text = "an earlier run has restored the data"
     session.find_servers()
     with session.context() as context:
-        opened = _accepts(context.transport, session.mode.servers.nodes, spec.security.login)  # clients may write
-        if not opened and _restore(session, context, rebuild, session.site.seed_files(session)):
-            text = f"{count(backup.keys, 'key')} of {backup.name} are restored; writes after {backup.made} are missing"
+        opened = accepts(
+            context.transport, session.mode.servers.nodes, spec.security.login, SECONDS
+        )  # clients may write
+        restored = None if opened else _restore(session, context, rebuild, session.site.seed_files(session))
+    if restored is not None:
+        text = f"{count(restored.keys, 'key')} of {backup.name} are restored{restored.remarks}"
+        text += f"; writes after {backup.made} are missing"
     session.found += (Finding("restored", Severity.INFO, spec.name, text), *omissions(rebuild.source, spec))
-    rebuild.complete = True
 
 
-def _restore(session: Session, context: RunContext, rebuild: Rebuild, files: SeedFiles | None) -> bool:
-    """Restore by a seed boot, or else copy the keys. Return False if an earlier run has restored everything."""
+def _restore(session: Session, context: RunContext, rebuild: Rebuild, files: SeedFiles | None) -> RestoredKeys | None:
+    """Restore by a seed boot, or else copy the keys. Return None if an earlier run has restored everything."""
     source, form = rebuild.source, partial(_form, session)
-    why = SeedBoot(session, context, source, files, form).run() if files else obstacle(rebuild.environment, source)
-    copied: Iterable[object] = ()
-    if why:
+    result = SeedBoot(session, context, source, files, form).run() if files else obstacle(rebuild.environment, source)
+    if isinstance(result, str):
         form(context)
         if is_restored(session, context.transport):
-            return False
-        context.progress(ProgressEvent(Moment.STARTED, "restore", way(why)))
+            return None
+        context.progress(ProgressEvent(Moment.STARTED, "restore", way(result)))
         plan = plan_restore(session, source.backup, context.transport, closed=True)
-        write_backup(session, context, source, plan, session.request.server)
-        copied = plan.steps
-    rebuild.copied = tuple(map(str, copied))
+        session.close_steps()  # the record lists them before those of the copy
+        result = write_backup(session, context, source, plan)
     context.progress(ProgressEvent(Moment.FINISHED, "restore"))
-    return True
+    return result
 
 
 def _form(session: Session, context: RunContext) -> None:

@@ -8,9 +8,9 @@ restore. A run that finds them empties the servers and starts again, so there is
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import chain, islice
 
 from shardwright.app.backup.data_access import note_keeper, unfinished_restore
 from shardwright.app.environment import Environment
@@ -18,12 +18,14 @@ from shardwright.app.restore import keys as restore
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask, read_functions
 from shardwright.backups.control.restore_keys import failed
+from shardwright.backups.control.restore_proof import missing_functions
 from shardwright.backups.control.seed_proof import SeedProof
 from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.restore_hazards import Room, memory_hazards
 from shardwright.engines import Version, VersionRange
 from shardwright.engines.upgrade_paths import blocked
 from shardwright.errors import ShardwrightError
-from shardwright.model.backup import ShardSnapshot
+from shardwright.model.backup import RestoredKeys, ShardSnapshot
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
@@ -34,14 +36,14 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.seed_files import SeedFiles
-from shardwright.server.commands import END_RESTORE, FLUSH_FUNCTIONS, begin_restore, load_function
+from shardwright.server.commands import END_RESTORE, FLUSH_FUNCTIONS, begin_restore
 
 _NOT_LOADED = ("data-damaged", "start-failed", "nodes-silent")
 """Codes of errors with which a server ends that can't load its snapshot."""
 
 
-def obstacle(environment: Environment, source: SetReader, version: str = "") -> str:
-    """Return why a seed boot is impossible; empty if nothing is known. `version`: that of the servers, if they run."""
+def obstacle(environment: Environment, source: SetReader, version: Version | VersionRange | None = None) -> str:
+    """Return why a seed boot is impossible; empty if nothing is known. `version`: that of the servers, if known."""
     mode, backup = environment.mode, source.backup
     if environment.spec.kubernetes is not None:
         return "the servers run in pods"
@@ -54,9 +56,22 @@ def obstacle(environment: Environment, source: SetReader, version: str = "") -> 
         return f"the backup has {len(backup.shards)} shards, and the cluster only {len(topology.nodes)} servers"
     if len(backup.shards) > len(topology.shards) and dict(topology.settings).get(seeding.MIN_REPLICAS, "0") != "0":
         return f"replicas would have to load snapshots too, but {seeding.MIN_REPLICAS} needs them as replicas"
-    wanted = Version.parse(version) if version else VersionRange.parse(topology.versions)
+    wanted = version or VersionRange.parse(topology.versions)
     unreadable = blocked(backup.product, Version.parse(backup.version), topology.product, wanted)
     return unreadable.reason if unreadable else ""
+
+
+def memory_obstacle(
+    environment: Environment, snapshots: Sequence[ShardSnapshot], rooms: Mapping[Seat, Room], allowed: Collection[str]
+) -> str:
+    """Return which server lacks the memory for a seed boot; empty if none does. Ask `obstacle` first."""
+    assert isinstance(environment.mode, ClusterMode)
+    topology = environment.mode.topology
+    for shards in seeding.layouts(topology, seeding.choose_seeds(topology, snapshots)):
+        for hazard in memory_hazards(snapshots, shards, rooms, sys.maxsize, adds=False):
+            if hazard.code not in allowed:
+                return hazard.message
+    return ""
 
 
 def way(why: str) -> str:
@@ -79,8 +94,8 @@ class SeedBoot:
         assert isinstance(self.session.mode, ClusterMode)
         return self.session.mode.topology
 
-    def run(self) -> str:
-        """Restore the backup and prove it. Or return why keys must be copied instead.
+    def run(self) -> RestoredKeys | str:
+        """Restore the backup and prove it, and return the counts. Or return why keys must be copied instead.
 
         Raises:
             ShardwrightError: a host or a server has failed, or the proof has. The next run starts again.
@@ -95,16 +110,20 @@ class SeedBoot:
             return f"{used[0]} is not a new server"
         self._empty()
         seeds = seeding.choose_seeds(self._topology, self.source.backup.shards)
-        why = obstacle(self.session.environment, self.source, views[nodes[0]].version) or self._lacks_memory(seeds)
-        if not why:
-            self.context.progress(ProgressEvent(Moment.STARTED, "restore", way(why)))
-            self.files.mark(marked := frozenset(nodes))
-            if why := self._boot(seeds):
-                self._empty()
-        self.files.unmark(marked)
-        if not why:
+        version = Version.parse(views[nodes[0]].version)
+        why = obstacle(self.session.environment, self.source, version) or self._lacks_memory()
+        if why:
+            self.files.unmark(marked)
+            return why
+        self.context.progress(ProgressEvent(Moment.STARTED, "restore", way(why)))
+        self.files.mark(nodes)
+        result = self._boot(seeds)
+        if isinstance(result, str):
+            self._empty()
+        self.files.unmark(nodes)
+        if isinstance(result, RestoredKeys):
             self._end()
-        return why
+        return result
 
     def _end(self) -> None:
         """Delete the restore marker. It outlives the marks, so a run that is killed between them leaves its name."""
@@ -130,22 +149,18 @@ class SeedBoot:
         for view in used:
             ask(self.context.transport, view.seat, FLUSH_FUNCTIONS)
 
-    def _lacks_memory(self, seeds: Mapping[Seat, ShardSnapshot]) -> str:
-        session, snapshots, transport = self.session, self.source.backup.shards, self.context.transport
-        for shards in seeding.layouts(self._topology, seeds):
-            for hazard in restore.lacking_memory(session, snapshots, shards, transport, here=sys.maxsize):
-                if hazard.code not in self.context.allowed:
-                    return hazard.message
-        return ""
+    def _lacks_memory(self) -> str:
+        rooms = restore.read_rooms(self.session, self._topology.nodes, self.context.transport)
+        return memory_obstacle(self.session.environment, self.source.backup.shards, rooms, self.context.allowed)
 
-    def _boot(self, seeds: Mapping[Seat, ShardSnapshot]) -> str:
-        """Carry out the seed boot. Return why it turned out to be impossible; empty if it is proved."""
+    def _boot(self, seeds: Mapping[Seat, ShardSnapshot]) -> RestoredKeys | str:
+        """Carry out the seed boot and prove it. Or return why it turned out to be impossible."""
         context, transport, backup = self.context, self.context.transport, self.source.backup
         proof = SeedProof(backup, self._topology.nodes, transport)
         loaded = [ShardState(one.shard, one.slots, 0, seat, ()) for seat, one in seeds.items()]
         if why := self._load(seeds):
             return why
-        proof.note_processes()
+        proof.watch.accept_restarts()
         if why := next(proof.faults(loaded), ""):
             return why
         functions = {name: code for seat in seeds for name, code in read_functions(transport, seat).items()}
@@ -159,14 +174,13 @@ class SeedBoot:
             return error.message
         shards = self.session.mode.settled_shards(transport)
         ask(transport, note_keeper(shards), begin_restore(backup.name))
-        for shard in shards:
-            ask(transport, shard.primary, *(load_function(code, replace=True) for code in functions.values()))
+        restore.load_functions(shards, functions, transport)
+        keys = proof.live_keys(shards) - 1  # without the marker
         restore.save(restore.snapshots_needed(self.session, shards), backup, context)
-        faults = list(islice(proof.faults(shards, marked=True), 5))
-        lacking = (s.primary for s in shards if read_functions(transport, s.primary) != functions)
-        if faults := [*faults, *(f"{seat} lacks functions" for seat in lacking)]:
-            raise failed(f"the restore is not complete: {'; '.join(faults)}")
-        return ""
+        faults = chain(proof.faults(shards, marked=True), missing_functions(shards, functions, transport))
+        if first := list(islice(faults, 5)):
+            raise failed(f"the restore is not complete: {'; '.join(first)}")
+        return RestoredKeys(keys, expired=backup.keys - keys)
 
     def _load(self, seeds: Mapping[Seat, ShardSnapshot]) -> str:
         """Make the seeds load their snapshots. If one can't, or lacks disk space, return why; all are empty then."""

@@ -5,8 +5,12 @@ from __future__ import annotations
 import time
 
 from shardwright.app import deploy
+from shardwright.app.backup.data_access import unfinished_restore
 from shardwright.app.request import Into, Request
 from shardwright.app.restore import keys, lost_shards, rebuild
+from shardwright.app.restore.planned_servers import planned_targets
+from shardwright.app.restore.preflight import require_format
+from shardwright.app.restore.unfinished import closed
 from shardwright.app.session import Session, Stage
 from shardwright.backups.control.backup_directory import find_set, newer_torn_set
 from shardwright.backups.control.set_reader import SetReader
@@ -33,6 +37,17 @@ def restore_stages(request: Request) -> tuple[Stage, ...]:
             return (_into_running,)
 
 
+def stages_without_backup(request: Request) -> tuple[Stage, ...]:
+    """The stages of a preview whose backup is not there yet. They find the refusals that do not depend on it."""
+    match request.into:
+        case Into.NEW:
+            return (_close, _preview_empty_places)
+        case Into.LOST_SHARDS:
+            return (_preview_places,)
+        case _:
+            return (_preview_empty_servers,)
+
+
 def _backup(session: Session) -> SetReader:
     """Choose the backup, and check its files."""
     place = session.request.from_backup
@@ -56,6 +71,8 @@ def _remount(session: Session) -> None:
     if session.request.remount and session.environment.spec.kubernetes is None:
         from shardwright.app.hosts.remount import remount
 
+        if session.rebuild is not None:
+            rebuild.require_possible(session, session.rebuild, {})  # the hosts can't be inspected before
         remount(session)
 
 
@@ -65,24 +82,25 @@ def _choose_for_new(session: Session) -> None:
 
 def _close(session: Session) -> None:
     """Continue with a password that no client has."""
-    assert session.rebuild is not None
-    session.site.use(session, session.rebuild.closed)
+    session.site.use(session, closed(session.environment))
 
 
 def _fill(session: Session) -> None:
     """Start the servers and restore the backup, unless an earlier run has done all of that."""
     assert session.rebuild is not None
-    rebuild.require_no_data(session, session.rebuild)
-    if not session.rebuild.complete:
-        deploy.prepare(session)
-        rebuild.fill(session, session.rebuild)
+    if rebuild.require_no_data(session):
+        return
+    rebuild.require_possible(session, session.rebuild, session.site.resources())
+    if rebuild.discard_unloaded_snapshots(session):
+        deploy.inspect(session)
+    deploy.prepare(session)
+    rebuild.fill(session, session.rebuild)
 
 
 def _open(session: Session) -> None:
     """Continue with the passwords of the spec. The deploy that follows lets clients in."""
     assert session.rebuild is not None
     session.close_steps()
-    session.admitted += session.rebuild.copied
     session.site.use(session, session.rebuild.opening)
 
 
@@ -91,9 +109,39 @@ def _preview_new(session: Session) -> None:
 
     restore = session.rebuild
     assert restore is not None
-    session.notes.append(f"would restore {restore.source.folder}: {restore.source.backup}; {restore.way}")
+    text = f"would restore {restore.source.folder}: {restore.source.backup}"
+    if preview_places(session) and not rebuild.require_no_data(session):
+        text += f"; {rebuild.require_possible(session, restore, session.site.resources())}"
+    session.notes += (text, *_expiry_notes(restore.source.backup.expiring))
+
+
+def _expiry_notes(expiring: int) -> tuple[str, ...]:
+    text = f"keys with a time to live: {expiring:,}; those that have expired since the backup are left out"
+    return (text,) if expiring else ()
+
+
+def _preview_places(session: Session) -> None:
+    from shardwright.app.plan import preview_places
+
+    preview_places(session)
+
+
+def _preview_empty_places(session: Session) -> None:
+    from shardwright.app.plan import preview_places
+
     if preview_places(session):
-        rebuild.require_no_data(session, restore)
+        rebuild.require_no_data(session)
+
+
+def _preview_empty_servers(session: Session) -> None:
+    if session.installed is not None:
+        session.site.look(session)
+    session.find_servers()
+    with session.context() as context:
+        shards = session.mode.settled_shards(context.transport)
+        adds = session.request.shard or keys.CONSENT in session.request.allow
+        if not adds and not unfinished_restore(shards, context.transport):
+            keys.require_empty(shards, context.transport)
 
 
 def _choose_for_lost_shards(session: Session) -> None:
@@ -101,7 +149,8 @@ def _choose_for_lost_shards(session: Session) -> None:
         text = "with Sentinels, there is only one shard"
         raise PlanError("option-refused", text, hint="leave out lost-shards and loses-shard")
     _require_consent(session, "loses-shard", "the lost shards come back without the writes since the backup")
-    session.lost_from = _backup(session)
+    source = session.lost_from = _backup(session)
+    require_format(source, source.backup.shards, planned_targets(session.environment, {}))
 
 
 def _preview_lost_shards(session: Session) -> None:
@@ -132,14 +181,14 @@ def _into_running(session: Session) -> None:
             session.warn(finding.message)
     if request.dry:
         session.notes += map(str, keys.preview(session, source))
+        expiring = source.shard(request.shard).counts.expiring if request.shard else source.backup.expiring
+        session.notes += _expiry_notes(expiring)
         session.pending = True
         return
     if request.shard:
-        step = keys.restore_shard(session, source, request.shard, request.server)
-        session.admitted += (str(step),)
-        text = f"restored {request.shard} of {source.backup.name}: {count(step.keys, 'key')}"
+        restored = keys.restore_shard(session, source, request.shard)
+        text = f"restored {request.shard} of {source.backup.name}: {count(restored.keys, 'key')}"
     else:
-        done = keys.restore(session, source, request.server)
-        session.admitted += tuple(map(str, done.steps))
-        text = f"restored {count(done.backup.keys, 'key')} of {done.backup.name} to {count(len(done.targets), 'shard')}"
-    session.notes.append(f"{text} ({duration(time.monotonic() - began)})")
+        plan, restored = keys.restore(session, source)
+        text = f"restored {count(restored.keys, 'key')} of {source.backup.name} to {count(len(plan.targets), 'shard')}"
+    session.notes.append(f"{text}{restored.remarks} ({duration(time.monotonic() - began)})")

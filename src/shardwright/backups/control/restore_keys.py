@@ -8,18 +8,20 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from shardwright.adapters.command_stream import CommandStream
 from shardwright.adapters.logged_in_socket import packed
 from shardwright.backups.control.ask_servers import ask
-from shardwright.backups.control.snapshot_keys import NEVER, Row, read_keys
+from shardwright.backups.control.restore_samples import LARGEST_SAMPLE, SAMPLES
+from shardwright.backups.control.snapshot_keys import NEVER, Batch, Row
 from shardwright.errors import ApplyError
+from shardwright.model.backup import RestoredKeys, ShardSnapshot
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.shard_state import ShardState
-from shardwright.model.slots import SlotSet, slot_of
+from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.ports import Transport
 from shardwright.server.commands import as_owner_of, packed_restores, restore_key
@@ -29,8 +31,7 @@ from shardwright.server.replies import printable
 AHEAD = 16 << 20
 """Bytes by which replicas may fall behind. A primary drops a replica that is too far behind."""
 REPLICA_SECONDS = 60
-SAMPLES, LARGEST_SAMPLE = 25, 64 << 10
-"""For each primary and snapshot: how many values of each encoding are compared later, and their maximum size."""
+MINUTE_MS = 60_000
 
 
 @dataclass
@@ -40,13 +41,17 @@ class KeyWriter(ABC):
     Attributes:
         shard: the primary's shard.
         transport: leads to the primary.
-        lasting: how many keys without a time to live were sent.
+        lasting: how many keys without a time to live the snapshots had for it.
+        fading: how many of those are hashes that end with their last field, by the `MINUTE_MS` in which they do.
+        existing: how many keys the primary had already, and has kept.
         samples: database and name of some keys of the last snapshot, which the primary has accepted.
     """
 
     shard: ShardState
     transport: Transport
     lasting: int = 0
+    fading: Counter[int] = field(default_factory=Counter)
+    existing: int = 0
     samples: list[tuple[int, bytes]] = field(default_factory=list)
     _sampled: Counter[int] = field(default_factory=Counter)
 
@@ -56,10 +61,10 @@ class KeyWriter(ABC):
 
     @abstractmethod
     def write(self, database: int, rows: Sequence[Row]) -> int:
-        """Send keys, and return the number of bytes. For errors, see `restore_keys`."""
+        """Send keys, and return the number of bytes. For errors, see `KeyCopy.write`."""
 
     def finish(self) -> None:
-        """Wait until the shard has all keys of a snapshot. For errors, see `restore_keys`."""
+        """Wait until the shard has all keys of a snapshot. For errors, see `KeyCopy.write`."""
         self._sampled.clear()
 
     def _sample(self, database: int, key: bytes, value: bytes) -> None:
@@ -125,7 +130,7 @@ class StreamKeyWriter(KeyWriter):
         return size
 
     def finish(self) -> None:
-        """Wait until the primary and its replicas have all keys. For errors, see `restore_keys`."""
+        """Wait until the primary and its replicas have all keys. For errors, see `KeyCopy.write`."""
         self._confirm()
         if self._ahead:
             self._await_replicas()
@@ -139,7 +144,9 @@ class StreamKeyWriter(KeyWriter):
         for (key, _, value), reply in zip(self._sent, replies, strict=False):
             if reply == b"+OK":
                 self._sample(self._database, key, value)
-            elif reason_of(said := printable(reply[1:].decode("utf-8", "replace"))) is not RefusalReason.KEY_EXISTS:
+            elif reason_of(said := printable(reply[1:].decode("utf-8", "replace"))) is RefusalReason.KEY_EXISTS:
+                self.existing += 1
+            else:
                 raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
         self._sent = ()
 
@@ -163,41 +170,72 @@ class StreamKeyWriter(KeyWriter):
             raise failed(f"{self.shard.primary} does not answer: {error}") from error
 
 
-def restore_keys(
-    reader: Transport, slots: SlotSet, writers: Sequence[KeyWriter], sent: Callable[[int, int], object]
-) -> int:
-    """Write the keys of one snapshot, with their times to live.
+@dataclass
+class KeyCopy:
+    """Copies the keys of one snapshot, with their times to live.
 
-    Args:
-        reader: see `loaded_snapshot`.
-        slots: the slots that the snapshot's shard owned. Keys in other slots are left out: no client could read them,
-            and another snapshot may have their real values.
-        writers: one for each primary.
+    Keys in slots that the snapshot's shard did not own are left out: no client could read them, and another snapshot may
+    have their real values.
+
+    Attributes:
+        snapshot: its entry in the manifest.
         sent: called after each batch, with the keys so far and the bytes of that batch.
-
-    Returns:
-        How many keys without a time to live the snapshot has, in all slots.
-
-    Raises:
-        ApplyError: ``restore-failed``: a server does not answer, or refuses a key.
     """
-    owner = {slot: n for n, writer in enumerate(writers) for slot in writer.shard.slots & slots}
-    keys = lasting = 0
-    for writer in writers:
-        writer.samples.clear()
-    for database, rows in read_keys(reader):
-        batches: list[list[Row]] = [[] for _ in range(len(writers) + 1)]
-        for row in rows:
-            batches[owner.get(slot_of(row[0]), -1)].append(row)
-        keys += len(rows)
-        counts = [[expires for _, expires, _ in batch].count(NEVER) for batch in batches]
-        lasting += sum(counts)
-        for writer, number in zip(writers, counts, strict=False):
-            writer.lasting += number
-        sent(keys, sum(writer.write(database, batch) for writer, batch in zip(writers, batches, strict=False) if batch))
-    for writer in writers:
-        writer.finish()
-    return lasting
+
+    snapshot: ShardSnapshot
+    sent: Callable[[int, int], object]
+    _read: int = 0
+    _lasting: int = 0
+    _ended: int = 0
+    _written: int = 0
+    _existing: int = 0
+
+    def write(self, batches: Iterable[Batch], writers: Sequence[KeyWriter]) -> None:
+        """Write all keys of the snapshot, or the next part of them. There is one writer for each primary.
+
+        Raises:
+            ApplyError: ``restore-failed``: a server does not answer, or refuses a key.
+        """
+        owner = {slot: n for n, writer in enumerate(writers) for slot in writer.shard.slots & self.snapshot.slots}
+        existing = sum(writer.existing for writer in writers)
+        for writer in writers:
+            writer.samples.clear()
+        for batch in batches:
+            shares: list[list[Row]] = [[] for _ in range(len(writers) + 1)]
+            for row in batch.rows:
+                shares[owner.get(slot_of(row[0]), -1)].append(row)
+            self._read += len(batch.rows)
+            self._ended += [*batch.fading.values()].count(0)
+            self._lasting += [expires for _, expires, _ in shares[-1]].count(NEVER)
+            sizes = [self._send(writer, batch, rows) for writer, rows in zip(writers, shares, strict=False)]
+            self.sent(self._read, sum(sizes))
+        for writer in writers:
+            writer.finish()
+        self._existing += sum(writer.existing for writer in writers) - existing
+
+    def result(self) -> RestoredKeys:
+        """Return the counts, after all keys were written.
+
+        Raises:
+            ApplyError: ``restore-failed``: the snapshot had fewer keys than its manifest says.
+        """
+        counts = self.snapshot.counts
+        wanted = counts.keys - counts.expiring
+        if self._lasting < wanted:
+            found = f"{self._lasting:,} keys without a time to live"
+            raise failed(f"{self.snapshot.file} has {found}, and its manifest says {wanted:,}")
+        return RestoredKeys(self._written, self._existing, max(0, counts.keys - self._read) + self._ended)
+
+    def _send(self, writer: KeyWriter, batch: Batch, rows: list[Row]) -> int:
+        lasting = [expires for _, expires, _ in rows].count(NEVER)
+        writer.lasting += lasting
+        self._lasting += lasting
+        if batch.fading:
+            ends = (batch.fading[key] for key, expires, _ in rows if expires == NEVER and key in batch.fading)
+            writer.fading.update(end // MINUTE_MS for end in ends)
+            rows = [row for row in rows if batch.fading.get(row[0]) != 0]
+        self._written += len(rows)
+        return writer.write(batch.database, rows) if rows else 0
 
 
 def failed(text: str) -> ApplyError:

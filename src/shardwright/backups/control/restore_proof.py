@@ -1,109 +1,117 @@
-"""Proves a restore by what the primaries report: their numbers of keys, their functions, and samples of values."""
+"""The proof of every restore: the primaries have the keys and functions of the backup, and have lost none meanwhile.
+
+Only keys that last can be counted. A hash whose fields all expire soon does not last, although the key has no time to live.
+The other keys are covered by samples (`restore_samples`), and by `ServerWatch`. The ways to restore differ only in how
+they know what to expect: a copy counts what it sends, and a seed boot has the manifest (`seed_proof`).
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
-from typing import cast
 
-from shardwright.backups.control.ask_servers import ask, read_functions, read_loads
-from shardwright.backups.control.restore_keys import KeyWriter
+from shardwright.backups.control.ask_servers import read_functions, read_info, read_loads
+from shardwright.backups.control.restore_keys import MINUTE_MS, KeyWriter
+from shardwright.backups.control.restore_samples import differing, kinds_of, read_samples, sender, soon
 from shardwright.backups.control.snapshot_server import SEAT
 from shardwright.errors import ApplyError
 from shardwright.model.seat import Seat
+from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
-from shardwright.model.wire import Command, Reply
 from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
-from shardwright.server.replies import text_of
-
-_READS: Mapping[str, Command] = {
-    "string": ("GET",),
-    "list": ("LRANGE", 0, -1),
-    "set": ("SMEMBERS",),
-    "hash": ("HGETALL",),
-    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
-    "stream": ("XRANGE", "-", "+"),
-}
-"""How to read a whole value of each type. DUMP is unsuitable: it can differ for equal values."""
-SOON_MS = 600_000
-"""Keys that expire within this time are not compared, because clocks differ."""
-Send = Callable[[Sequence[Command]], Sequence[Reply]]
-Value = tuple[object, int]
-"""A value in a form that can be compared, and when it expires in Unix milliseconds; -1: never."""
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import number
 
 
-def differing_samples(writer: KeyWriter, reader: Transport) -> Iterator[str]:
-    """Compare the values and times to live of a writer's samples with the snapshot. Yield a text for each difference."""
-    primary = writer.shard.primary
-    for database in {number for number, _ in writer.samples}:
-        keys = [key for number, key in writer.samples if number == database]
-        backup, restored = sender(reader, SEAT, database), partial(writer.ask, database=database)
-        left = comparable_kinds(backup, keys)
-        for _ in range(2):  # a field of a hash may expire between two reads
-            wanted, found = read_values(backup, left), read_values(restored, left)
-            left = {key: kind for key, kind in left.items() if wanted[key] != found[key]}
-        yield from (f"the {kind} {key[:100]!r} on {primary} differs from the backup" for key, kind in left.items())
+class ServerWatch:
+    """Notices restarts and evictions of `seats` from now on. Both may lose keys that no count would miss."""
+
+    def __init__(self, seats: Iterable[Seat], transport: Transport) -> None:
+        self.seats, self._transport = tuple(seats), transport
+        states = self._read()
+        self._evicted = dict(states.values())
+        self._processes = {seat: process for seat, (process, _) in states.items()}
+
+    def accept_restarts(self) -> None:
+        """Accept the restarts so far. What the new processes have evicted still counts."""
+        self._processes = {seat: process for seat, (process, _) in self._read().items()}
+
+    def losses(self, *, evictions: bool = True) -> Iterator[str]:
+        """Yield a text for each server that has restarted, or evicted keys. For errors, see `ask`."""
+        for seat, (process, evicted) in self._read().items():
+            if process != self._processes[seat]:
+                yield f"{seat} has restarted during the restore"
+            elif evictions and evicted > self._evicted.get(process, 0):
+                yield f"{seat} has evicted keys during the restore"
+
+    def _read(self) -> dict[Seat, tuple[str, int]]:
+        infos = {seat: read_info(self._transport, seat) for seat in self.seats}
+        return {seat: (info.get("run_id", ""), number(info, "evicted_keys")) for seat, info in infos.items()}
 
 
-def sender(transport: Transport, seat: Seat, database: int) -> Send:
-    """Return the function that asks one database of a server. For its errors, see `ask`."""
-    return lambda commands: ask(transport, seat, *commands, database=database)
+@dataclass(frozen=True, slots=True)
+class ExpectedKeys:
+    """`shards` have `lasting` keys without a time to live. Up to `fading` of them may have ended with their fields."""
+
+    shards: Sequence[ShardState]
+    lasting: int
+    fading: int
 
 
-def comparable_kinds(send: Send, keys: Sequence[bytes]) -> dict[bytes, str]:
-    """Return the types of those keys that `read_values` can read, and that don't expire soon."""
-    told = send([(word, key) for key in keys for word in ("TYPE", "PTTL")])
-    return {
-        key: text_of(kind)
-        for key, kind, ttl in zip(keys, told[::2], told[1::2], strict=True)
-        if text_of(kind) in _READS and isinstance(ttl, int) and (ttl == -1 or ttl > SOON_MS)
-    }
-
-
-def read_values(send: Send, kinds: Mapping[bytes, str]) -> dict[bytes, Value]:
-    """Read keys of these types."""
-    reads = (((_READS[kind][0], key, *_READS[kind][1:]), ("PEXPIRETIME", key)) for key, kind in kinds.items())
-    told = send([command for pair in reads for command in pair])
-    return {
-        key: (_comparable(kind, value), min(cast("int", expires), 2**53))  # Lua rounds
-        for (key, kind), value, expires in zip(kinds.items(), told[::2], told[1::2], strict=True)
-    }
-
-
-def _comparable(kind: str, value: Reply) -> object:
-    words = [word for word in value if isinstance(word, bytes)] if isinstance(value, list) else []
-    match kind:
-        case "set":
-            return set(words)
-        case "hash":
-            return dict(zip(words[::2], words[1::2], strict=True))
-        case "zset":
-            return dict(zip(words[::2], map(float, words[1::2]), strict=True))
-        case _:
-            return value
-
-
-def missing_data(
-    writers: Sequence[KeyWriter], functions: Mapping[str, bytes], expiring: int, *, exact: bool, marked: bool
+def wrong_counts(
+    expected: Iterable[ExpectedKeys], loads: Mapping[Seat, ServerLoad], expiring: int, *, exact: bool, marked: bool
 ) -> Iterator[str]:
-    """Yield a text for each primary that lacks keys or functions. `marked`: the restore marker exists.
+    """Yield a text for each count that is too low.
 
-    With `exact`, a primary may have only the keys that it was sent. So it has none in slots that it does not own.
-    `expiring` is the number of keys with a time to live in the backup.
+    Args:
+        expected: what the primaries must have.
+        loads: what they have.
+        expiring: the number of keys with a time to live in the backup.
+        exact: no client has written, so counts must not be too high either.
+        marked: the restore marker exists.
     """
-    found = 0
-    for writer in writers:
-        seat, transport = writer.shard.primary, writer.transport
-        load = read_loads(transport, [seat])[seat]
-        lasting = load.keys - load.expiring - (marked and slot_of(RESTORING.encode()) in writer.shard.slots)
-        if lasting < writer.lasting or (exact and lasting > writer.lasting):
-            yield f"{seat} has {lasting:,} keys without a time to live, wanted {writer.lasting:,}"
-        found += load.expiring
-        if not functions.items() <= read_functions(transport, seat).items():
-            yield f"{seat} lacks functions"
+    for keys in expected:
+        found = sum(loads[shard.primary].keys - loads[shard.primary].expiring for shard in keys.shards)
+        found -= marked and any(slot_of(RESTORING.encode()) in shard.slots for shard in keys.shards)
+        least = keys.lasting - keys.fading
+        if found < least or (exact and found > keys.lasting):
+            subject = f"{keys.shards[0].primary} has" if len(keys.shards) == 1 else "there are"
+            wanted = f"{max(0, least):,} to {keys.lasting:,}" if keys.fading else f"{keys.lasting:,}"
+            yield f"{subject} {found:,} keys without a time to live, wanted {wanted}"
+    found = sum(load.expiring for load in loads.values())
     if exact and found > expiring:
         yield f"there are {found:,} keys with a time to live, wanted at most {expiring:,}"
+
+
+def missing_functions(
+    shards: Iterable[ShardState], functions: Mapping[str, bytes], transport: Transport
+) -> Iterator[str]:
+    """Yield a text for each primary that lacks one of these libraries."""
+    for shard in shards:
+        if not functions.items() <= read_functions(transport, shard.primary).items():
+            yield f"{shard.primary} lacks functions"
+
+
+def differing_samples(writers: Iterable[KeyWriter], reader: Transport) -> Iterator[str]:
+    """Compare the writers' samples with the snapshot that they came from. Yield a text for each difference."""
+    for writer in writers:
+        for database in {sampled for sampled, _ in writer.samples}:
+            backup = sender(reader, SEAT, database)
+            keys = [key for sampled, key in writer.samples if sampled == database]
+            samples = read_samples(backup, kinds_of(backup, keys))
+            yield from differing(samples, partial(writer.ask, database=database), writer.shard.primary)
+
+
+def missing_keys(writers: Sequence[KeyWriter], expiring: int, *, exact: bool, marked: bool) -> Iterator[str]:
+    """Compare the counts of the primaries with what the writers have sent. See `wrong_counts`."""
+    loads = read_loads(writers[0].transport, (writer.shard.primary for writer in writers))
+    last_minute, expected = soon() // MINUTE_MS, []
+    for writer in writers:
+        fading = sum(hashes for minute, hashes in writer.fading.items() if minute <= last_minute)
+        expected.append(ExpectedKeys([writer.shard], writer.lasting, fading))
+    return wrong_counts(expected, loads, expiring, exact=exact, marked=marked)
 
 
 def require_none(faults: Iterable[str]) -> None:

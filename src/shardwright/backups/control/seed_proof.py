@@ -1,16 +1,23 @@
-"""Proves a seed boot: the primaries have the keys that the manifest counts, and the values that the seeds have loaded."""
+"""What `restore_proof` expects of a seed boot: the counts of the manifest, and the values that the seeds have loaded."""
 
 from __future__ import annotations
 
-import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from typing import cast
 
 from shardwright.backups.control.ask_servers import SECONDS, read_info, read_loads
-from shardwright.backups.control.restore_keys import LARGEST_SAMPLE, SAMPLES
-from shardwright.backups.control.restore_proof import SOON_MS, Value, comparable_kinds, read_values, sender
+from shardwright.backups.control.restore_proof import ExpectedKeys, ServerWatch, wrong_counts
+from shardwright.backups.control.restore_samples import (
+    LARGEST_SAMPLE,
+    SAMPLES,
+    Sample,
+    Send,
+    differing,
+    kinds_of,
+    read_samples,
+    sender,
+)
 from shardwright.model.backup import BackupSet
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
@@ -22,86 +29,87 @@ from shardwright.server.replies import number
 
 SCANNED = 1_000
 """For each seed and database: about how many keys the samples are chosen from."""
+SWEPT = 200_000
+"""The largest number of keys on a primary for which `live_keys` deletes the expired ones first."""
 
 
-@dataclass
 class SeedProof:
     """The proof of `backup` on the servers at `seats`. Make it before they load any data."""
 
-    backup: BackupSet
-    seats: Sequence[Seat]
-    transport: Transport
-    _evicted: dict[str, int] = field(init=False)
-    _processes: dict[Seat, str] = field(default_factory=dict)
-    _samples: dict[tuple[int, bytes], tuple[str, Value]] = field(default_factory=dict)
-
-    def __post_init__(self) -> None:
-        """Note what the servers have evicted in earlier runs."""
-        self._evicted = {info.get("run_id", ""): number(info, "evicted_keys") for info in self._infos().values()}
-
-    def note_processes(self) -> None:
-        """From now on, a restart is a fault: it may lose keys with a time to live, and no count would show that."""
-        self._processes = {seat: info.get("run_id", "") for seat, info in self._infos().items()}
+    def __init__(self, backup: BackupSet, seats: Sequence[Seat], transport: Transport) -> None:
+        self.watch = ServerWatch(seats, transport)
+        self._backup, self._transport = backup, transport
+        self._samples: dict[tuple[int, bytes], Sample] = {}
 
     def take_samples(self, seeds: Iterable[Seat]) -> None:
         """Read some small values of each type. The seeds must have formed a cluster."""
-        for seat, load in read_loads(self.transport, seeds).items():
+        for seat, load in read_loads(self._transport, seeds).items():
             for database in load.databases:
-                send = sender(self.transport, seat, database)
-                _, keys = cast("tuple[bytes, list[bytes]]", send([("SCAN", 0, "COUNT", SCANNED)])[0])
-                sizes = zip(keys, send([("MEMORY", "USAGE", key, "SAMPLES", 0) for key in keys]), strict=True)
-                small = [key for key, size in sizes if isinstance(size, int) and size < LARGEST_SAMPLE]
-                seen, kinds = Counter[str](), dict[bytes, str]()
-                for key, kind in comparable_kinds(send, small).items():
-                    seen[kind] += 1
-                    if seen[kind] <= SAMPLES:
-                        kinds[key] = kind
-                self._samples |= {(database, k): (kinds[k], value) for k, value in read_values(send, kinds).items()}
+                send = sender(self._transport, seat, database)
+                samples = read_samples(send, _choose_samples(send))
+                self._samples |= {(database, key): sample for key, sample in samples.items()}
 
     def faults(self, shards: Sequence[ShardState], *, marked: bool = False) -> Iterator[str]:
         """Yield each difference between the primaries of `shards` and the backup. `marked`: the restore marker exists."""
+        transport, backup = self._transport, self._backup
         owned = {shard.primary: shard.slots for shard in shards}
-        counts = count_keys(owned, read_loads(self.transport, owned), self.transport, SECONDS)
-        differing = list(self._differing(shards))
-        loads, infos = read_loads(self.transport, owned), self._infos()  # read last, because keys expire meanwhile
-        fields = sum(number(info, name) for info in infos.values() for name in ("expired_fields", "expired_subkeys"))
-        for seat, info in infos.items():
-            if number(info, "evicted_keys") > self._evicted.get(info.get("run_id", ""), 0):
-                yield f"{seat} has evicted keys"
-            if self._processes.get(seat) not in (None, info.get("run_id", "")):
-                yield f"{seat} has restarted"
+        counts = count_keys(owned, read_loads(transport, owned), transport, SECONDS)
+        loads = read_loads(transport, owned)
+        fading = self._expired_fields()  # read after the counts, because fields expire meanwhile
+        yield from self.watch.losses()
         for seat, found in counts.items():
             if isinstance(found, Silence):
                 yield f"{seat} does not answer: {found.detail}"
             elif (stray := loads[seat].keys - sum(found.values())) > 0:
                 yield f"{seat} has {stray:,} keys in slots that it does not own"
-            elif not fields:  # a hash ends with its last field, although it has no time to live itself
+            elif not fading:
                 yield from self._short_slots(seat, found)
-        expiring = sum(load.expiring for load in loads.values())
-        lasting = sum(load.keys for load in loads.values()) - expiring - marked
-        wanted = self.backup.keys - self.backup.expiring
-        if not wanted - fields <= lasting <= wanted:
-            yield f"there are {lasting:,} keys without a time to live, wanted {wanted:,}"
-        if expiring > self.backup.expiring:
-            yield f"there are {expiring:,} keys with a time to live, wanted at most {self.backup.expiring:,}"
-        yield from (text for kind, text in differing if not (fields and kind == "hash"))
+        expected = ExpectedKeys(shards, backup.keys - backup.expiring, fading)
+        yield from wrong_counts([expected], loads, backup.expiring, exact=True, marked=marked)
+        yield from self._differing(shards)
+
+    def live_keys(self, shards: Sequence[ShardState]) -> int:
+        """Return how many keys the primaries have. A server counts an expired key until it comes across it."""
+        primaries = [shard.primary for shard in shards]
+        for seat, load in read_loads(self._transport, primaries).items():
+            for database in load.databases if load.expiring and load.keys <= SWEPT else ():
+                send = sender(self._transport, seat, database)
+                cursor, _ = _scan(send, b"0")
+                while cursor != b"0":
+                    cursor, _ = _scan(send, cursor)
+        return sum(load.keys for load in read_loads(self._transport, primaries).values())
+
+    def _expired_fields(self) -> int:
+        """Each of these may have been the last field of its hash."""
+        infos = (read_info(self._transport, seat) for seat in self.watch.seats)
+        return sum(number(info, "expired_fields") + number(info, "expired_subkeys") for info in infos)
 
     def _short_slots(self, seat: Seat, found: Mapping[int, int]) -> Iterator[str]:
-        for snapshot in self.backup.shards:
+        for snapshot in self._backup.shards:
             for slot, wanted in zip(snapshot.slots, snapshot.keys_per_slot, strict=False):
                 if found.get(slot, wanted) < wanted:
                     yield f"{seat} has {found[slot]:,} keys in slot {slot}, wanted at least {wanted:,}"
 
-    def _differing(self, shards: Sequence[ShardState]) -> Iterator[tuple[str, str]]:
-        """Yield the type of each sample that differs, and a text."""
-        groups: dict[tuple[Seat, int], dict[bytes, str]] = defaultdict(dict)
-        for (database, key), (kind, (_, expires)) in self._samples.items():
-            if expires == -1 or expires > time.time() * 1000 + SOON_MS:
-                groups[next(s.primary for s in shards if slot_of(key) in s.slots), database][key] = kind
-        for (seat, database), kinds in groups.items():
-            for key, value in read_values(sender(self.transport, seat, database), kinds).items():
-                if value != self._samples[database, key][1]:
-                    yield kinds[key], f"the {kinds[key]} {key[:100]!r} on {seat} differs from the backup"
+    def _differing(self, shards: Sequence[ShardState]) -> Iterator[str]:
+        groups: dict[tuple[Seat, int], dict[bytes, Sample]] = defaultdict(dict)
+        for (database, key), sample in self._samples.items():
+            owner = next(shard.primary for shard in shards if slot_of(key) in shard.slots)
+            groups[owner, database][key] = sample
+        for (seat, database), samples in groups.items():
+            yield from differing(samples, sender(self._transport, seat, database), seat)
 
-    def _infos(self) -> dict[Seat, dict[str, str]]:
-        return {seat: read_info(self.transport, seat) for seat in self.seats}
+
+def _scan(send: Send, cursor: bytes) -> tuple[bytes, list[bytes]]:
+    return cast("tuple[bytes, list[bytes]]", send([("SCAN", cursor, "COUNT", SCANNED)])[0])
+
+
+def _choose_samples(send: Send) -> dict[bytes, str]:
+    _, keys = _scan(send, b"0")
+    sizes = zip(keys, send([("MEMORY", "USAGE", key, "SAMPLES", 0) for key in keys]), strict=True)
+    small = [key for key, size in sizes if isinstance(size, int) and size < LARGEST_SAMPLE]
+    seen, chosen = Counter[str](), dict[bytes, str]()
+    for key, kind in kinds_of(send, small).items():
+        seen[kind] += 1
+        if seen[kind] <= SAMPLES:
+            chosen[key] = kind
+    return chosen

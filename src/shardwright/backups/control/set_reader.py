@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -49,7 +49,7 @@ class SetReader:
             programs.decrypt(self.folder / file, target, self._key())
             yield target
 
-    def parts(self, snapshot: ShardSnapshot) -> Iterator[bytes]:
+    def parts(self, snapshot: ShardSnapshot) -> Generator[bytes, None, None]:
         """Yield a snapshot in parts. An encrypted one is decrypted on the way, and age checks that it is whole.
 
         Raises:

@@ -7,7 +7,8 @@ of the time of a restore.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import cast
 
 from shardwright.backups.control.ask_servers import ask, read_loads
@@ -51,6 +52,40 @@ end
 flush()
 return {cursor, left, parts}
 """
+_FIELD_TTL_TYPES = 22
+"""A DUMP starts with the number of its encoding. Those of hashes whose fields can expire are at least this."""
+_HASH_SCRIPT = """
+local ends = {}
+for n, key in ipairs(KEYS) do
+    ends[n] = -1
+    if redis.call('TYPE', key).ok == 'hash' then
+        ends[n] = 0
+        for _, field in ipairs(redis.call('HKEYS', key)) do
+            local time = redis.call('HPEXPIRETIME', key, 'FIELDS', 1, field)[1]
+            ends[n] = time == -1 and -1 or math.min(math.max(ends[n], time), 2 ^ 53)
+            if time == -1 then break end
+        end
+    end
+end
+return ends
+"""
+"""Returns when the last field of each hash expires; -1: never, or it is no hash; 0: it has expired."""
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """Some keys of one database.
+
+    Attributes:
+        database: its number.
+        rows: the keys.
+        fading: the hashes among them in which every field has a time to live. Such a key ends with its last field, at
+            this time in Unix milliseconds; 0: it has ended.
+    """
+
+    database: int
+    rows: list[Row]
+    fading: Mapping[bytes, int]
 
 
 def read_keys(reader: Transport, *, values: bool = True) -> Iterator[tuple[int, list[Row]]]:
@@ -75,6 +110,16 @@ def read_keys(reader: Transport, *, values: bool = True) -> Iterator[tuple[int, 
                 yield database, list(zip(words, words, words, strict=True))
             if cursor == b"0" and not left:
                 break
+
+
+def read_batches(reader: Transport) -> Iterator[Batch]:
+    """Like `read_keys`, but also find the hashes that expire."""
+    for database, rows in read_keys(reader):
+        fading = {}
+        if keys := [key for key, _, value in rows if value[0] >= _FIELD_TTL_TYPES]:
+            (ends,) = ask(reader, SEAT, ("EVAL_RO", _HASH_SCRIPT, len(keys), *keys), database=database)
+            fading = {key: end for key, end in zip(keys, cast("list[int]", ends), strict=True) if end != -1}
+        yield Batch(database, rows, fading)
 
 
 def count_per_slot(reader: Transport, slots: SlotSet) -> tuple[int, ...]:

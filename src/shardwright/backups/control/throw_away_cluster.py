@@ -45,7 +45,7 @@ def _is_free(port: int) -> bool:
 
 @contextmanager
 def throw_away_servers(
-    program: Path, ports: tuple[int, ...], password: Secret, directory: Path, clock: Clock, databases: int = 1
+    program: Path, ports: tuple[int, ...], password: Secret, directory: Path, clock: Clock
 ) -> Iterator[None]:
     """Run a server on each port of `free_ports` inside a ``with`` block.
 
@@ -55,7 +55,6 @@ def throw_away_servers(
         password: of all servers.
         directory: for their files; only its owner can enter it.
         clock: to wait until they answer.
-        databases: how many numbered databases they have. More than one needs Valkey 9.
 
     Raises:
         ApplyError: ``local-engine-failed``: a server does not start.
@@ -69,7 +68,6 @@ def throw_away_servers(
                 "port": str(port),
                 "cluster-enabled": "yes",
                 "cluster-port": str(port + len(ports)),
-                **({"cluster-databases": str(databases)} if databases > 1 else {}),
                 "dir": str(own),
                 "save": "",
                 "appendonly": "no",

@@ -16,14 +16,15 @@ from shardwright.model.slots import SLOT_COUNT
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.refusals import lost_owners
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.server.commands import RESTORING_SETTING
 
-MARKER = "busy-reply-threshold"
+MARKER, _MARK = RESTORING_SETTING
 WHILE_RESTORING = {
     "cluster-require-full-coverage": "no",
     "min-replicas-to-write": "0",
     "appendonly": "no",
     "save": "",
-    MARKER: "86400001",
+    MARKER: _MARK,
 }
 """The settings of a new primary while it gets the keys of a lost shard from a backup.
 

@@ -21,6 +21,7 @@ from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import change_error
+from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.ports import RequireLock, Upload
 
 STALL_SECONDS = 120.0
@@ -44,7 +45,19 @@ class SeedFiles:
 
     def look(self) -> frozenset[Seat]:
         """Inspect the hosts again. Return the servers whose data comes from an unfinished restore."""
-        return frozenset(seat for seats in run_parallel(self._marked, self.hosts) for seat in seats)
+        run_parallel(self.access.look, self.hosts)
+        return self._passing("seed_marked")
+
+    def discard_unloaded(self) -> bool:
+        """Delete the snapshot of each seed that is down, and has not joined the cluster. Return whether there was one.
+
+        Its snapshot may be one that it can't load, left by a run that was killed, or had lost its lock.
+        """
+        seen = [host.blueprint_and_state for host in self.hosts]
+        down = {i.seat for made, state in seen for i in made.servers if not is_running(i, state, made.manager)}
+        seats = down & self._passing("seed_alone") if down else set()
+        self._each(seats, _emptying)
+        return bool(seats)
 
     def mark(self, seats: Collection[Seat]) -> None:
         """Note that all data of these servers comes from a restore. They must have none yet."""
@@ -64,8 +77,7 @@ class SeedFiles:
 
         def changes(host: HostInspection, there: tuple[Instance, ...]) -> list[Change]:
             return [
-                stop_change(host.blueprint_and_state[0], there),
-                *(_call("empty the data directory of {}", "seed_clear", i) for i in there),
+                *_emptying(host, there),
                 *(_call("give {} its snapshot", "seed_place", i) for i in there if seeded),
                 Change(Stage.SERVICES, f"start {', '.join(i.name for i in there)}", StartInstances(there)),
             ]
@@ -81,10 +93,14 @@ class SeedFiles:
 
         run_parallel(work, self.hosts)
 
-    def _marked(self, host: HostInspection) -> list[Seat]:
-        self.access.look(host)
+    def _passing(self, test: str) -> frozenset[Seat]:
+        """Return the servers for which this function of the script succeeds."""
+        found = run_parallel(lambda host: self._passing_on(host, test), self.hosts)
+        return frozenset(seat for seats in found for seat in seats)
+
+    def _passing_on(self, host: HostInspection, test: str) -> list[Seat]:
         blueprint = host.blueprint_and_state[0]
-        asked = (f"! {_line('seed_marked', i)} || echo {i.endpoint.port}" for i in blueprint.servers)
+        asked = (f"! {_line(test, i)} || echo {i.endpoint.port}" for i in blueprint.servers)
         output = self.access.shell.read(host.spec, "\n".join((seed_library(blueprint), *asked)), seconds=LOOK_SECONDS)
         if not output.ok:
             raise unreadable(host.spec, "the marks of a restore could not be read", output)
@@ -109,6 +125,11 @@ class SeedFiles:
             failure = explain_failure(" ".join(output.errors)[-300:] or "it ended without a message", sending)
             raise change_error(host.spec, failure, self.access.spec.security)
         return sending
+
+
+def _emptying(host: HostInspection, instances: tuple[Instance, ...]) -> list[Change]:
+    cleared = (_call("empty the data directory of {}", "seed_clear", instance) for instance in instances)
+    return [stop_change(host.blueprint_and_state[0], instances), *cleared]
 
 
 def _call(text: str, function: str, instance: Instance, *more: str, size: int = 0) -> Change:

@@ -9,6 +9,9 @@ seed=.shardwright-seed
 
 seed_marked() { [ -e "${2%.conf}.seed" ] && as_user test -d "$1/$seed"; }
 
+# A server that knows no other one has not joined the cluster, so it has nothing but the snapshot that it was given.
+seed_alone() { seed_marked "$@" && [ "$(as_user grep -c connected "$1/nodes.conf" 2>/dev/null)" = 1 ]; }
+
 seed_require() {
   seed_marked "$@" || refuse restore-failed "$1 is not marked for this restore, so it was left" "run the same command again"
 }

@@ -1,0 +1,75 @@
+"""Refuses a restore that the servers can't take, before it changes anything. A preview makes the same checks.
+
+Servers that run are asked. Those that don't are judged by `cluster.yml`, and by what their hosts have installed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+from itertools import chain
+
+from shardwright.app.backup.local_engine import keep_local_engine
+from shardwright.app.session import Session
+from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.control.snapshot_server import loaded_snapshot
+from shardwright.backups.control.snapshot_trial import copy_refusals, read_target
+from shardwright.backups.restore_target import RestoreTarget, database_refusals, format_refusals
+from shardwright.engines.snapshot_formats import format_in
+from shardwright.errors import PlanError
+from shardwright.model.backup import ShardSnapshot
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.shard_state import ShardState
+from shardwright.ports import Transport
+
+
+def require_running_fit(
+    session: Session,
+    source: SetReader,
+    snapshots: Sequence[ShardSnapshot],
+    shards: Sequence[ShardState],
+    transport: Transport,
+) -> None:
+    """Ask the primaries of `shards`, and call `require_fit` and `require_copyable` for them."""
+    targets = [read_target(transport, shard.primary) for shard in shards]
+    require_fit(source, snapshots, targets)
+    require_copyable(session, source, snapshots, targets)
+
+
+def require_format(source: SetReader, snapshots: Sequence[ShardSnapshot], targets: Sequence[RestoreTarget]) -> None:
+    """Raise ``backup-does-not-fit`` unless the servers can read the format of the snapshots."""
+    formats = sorted({_format(source, snapshot) for snapshot in snapshots}, reverse=True)
+    _refuse(chain.from_iterable(format_refusals(source.backup, number, targets) for number in formats))
+
+
+def require_fit(source: SetReader, snapshots: Sequence[ShardSnapshot], targets: Sequence[RestoreTarget]) -> None:
+    """Raise ``backup-does-not-fit`` if no way to restore can bring these snapshots to the servers."""
+    require_format(source, snapshots, targets)
+    _refuse(database_refusals(snapshots, targets))
+
+
+def require_copyable(
+    session: Session, source: SetReader, snapshots: Sequence[ShardSnapshot], targets: Sequence[RestoreTarget]
+) -> None:
+    """Load each snapshot on this machine, and compare it with what the servers can take. Check the memory before.
+
+    Raises:
+        ShardwrightError: ``local-engine-failed``, ``snapshot-refused``, ``restore-engine-older``, or
+            ``backup-does-not-fit``.
+    """
+    program, phase = keep_local_engine(session), "try the snapshots on this machine"
+    session.progress(ProgressEvent(Moment.STARTED, phase))
+    for snapshot in snapshots:
+        with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
+            _refuse(copy_refusals(snapshot, reader, targets))
+    session.progress(ProgressEvent(Moment.FINISHED, phase))
+
+
+def _format(source: SetReader, snapshot: ShardSnapshot) -> int:
+    with closing(source.parts(snapshot)) as parts:
+        return format_in(next(parts, b""))
+
+
+def _refuse(refusals: Iterable[PlanError]) -> None:
+    for refusal in refusals:
+        raise refusal
