@@ -1,0 +1,1 @@
+"""A seeded search for data loss on real servers."""

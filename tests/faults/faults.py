@@ -1,0 +1,169 @@
+"""The faults. Each harms one server or the command, and undoes that before it returns."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+import time
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+
+from tests.faults import sandbox
+from tests.faults.wire import Connection, Refusal
+
+FAULTS = ("kill", "crash", "freeze", "kill-deploy", "kill-both", "cut-replication", "isolate", "cut-and-kill", "none")
+CUTS = ("cut-replication", "isolate", "cut-and-kill")
+VICTIMS = ("primary", "primary", "replica", "busy", "busy", "sentinel")
+ISOLATED = "127.0.0.9"
+"""The source address of an isolated server's new connections."""
+
+
+@dataclass(frozen=True)
+class Fault:
+    """What happens, to whom, and when.
+
+    Attributes:
+        name: `crash` starts the server again at once, as systemd does. `kill` leaves it to the next deploy.
+        victim: a role. `busy` is a server that the command works on.
+        pick: chooses among the servers of that role.
+        lines: it strikes when the command has printed so many lines about its main work,
+        delay: and so many seconds more have passed.
+        timeouts: how long it lasts, in node timeouts.
+    """
+
+    name: str
+    victim: str
+    pick: int
+    lines: int
+    delay: float
+    timeouts: float
+
+    @classmethod
+    def drawn(cls, random):
+        return cls(
+            random.choice(FAULTS[:-1]),
+            random.choice(VICTIMS),
+            random.randrange(1000),
+            random.choice((1, 1, 2, 3, 4, 6, 9, 13)),
+            random.choice((0, 0.02, 0.1, 0.4)),
+            random.choice((0.4, 2.5, 2.5)),
+        )
+
+    def strike(self, deployment, command, work):
+        """Wait for the moment, and do the harm. Returns words for the report, and the port of a harmed primary or 0."""
+        output = command.lines if command else []
+        while command and command.running and sum(bool(re.search(work, line)) for line in output) < self.lines:
+            time.sleep(0.01)
+        time.sleep(self.delay)
+        late = " (after the command)" if command and not command.running else ""
+        if command and self.name in ("kill-deploy", "kill-both"):
+            deployment.note("FAULT: kill the command")
+            command.kill()
+        if self.name in ("none", "kill-deploy"):
+            return self.name + late * (self.name != "none"), 0
+        role, port = self._victim(deployment, output)
+        pid = deployment.pid(port)
+        if not pid:
+            return f"{self.name}: no server ran", 0
+        deployment.note(f"FAULT: {self.name} {role} {port}, {self}")
+        with suppress(ProcessLookupError):
+            self._harm(deployment, port, pid)
+        deployment.note("FAULT: over")
+        return f"{self.name} {role} {port}{late}", port if role in ("primary", "moving") else 0
+
+    def _harm(self, deployment, port, pid):
+        seconds = self.timeouts * deployment.options.node_timeout
+        if self.name == "cut-and-kill":
+            with _replication_cut(deployment, port, pid):
+                time.sleep(seconds)
+                replace(self, name="kill", timeouts=2.5)._harm(deployment, port, pid)
+            return
+        if self.name in ("kill", "crash", "kill-both"):
+            os.kill(pid, signal.SIGKILL)
+            while deployment.pid(port) == pid:
+                time.sleep(0.01)
+            if "guard" in deployment.options.without:
+                deployment.script("guard", "allow", port)
+            if self.name == "crash":
+                deployment.script("service", "start", port)
+            else:
+                time.sleep(seconds)
+            return
+        harm = {"freeze": _frozen, "cut-replication": _replication_cut, "isolate": _isolated}[self.name]
+        with harm(deployment, port, pid):
+            time.sleep(seconds)
+
+    def _victim(self, deployment, output):
+        roles = {port: _role(deployment, port) for port in deployment.ports}
+        roles |= {port: "sentinel" for port in deployment.sentinels if self.name not in CUTS}
+        wanted = deployment.options.victim or self.victim
+        ports = [port for port, role in roles.items() if role == wanted]
+        if wanted == "busy":
+            named = [int(port) for line in output[-2:] for port in re.findall(r"here:(\d+)", line)]
+            ports = [port for port, role in roles.items() if role == "moving" or (role and port in named)]
+        ports = ports or [port for port, role in roles.items() if role in ("primary", "moving")] or deployment.ports
+        port = ports[self.pick % len(ports)]
+        return roles[port] or "spare", port
+
+
+def _role(deployment, port):
+    """`moving` is a primary with open slots. Empty for a spare, and for a server that does not answer."""
+    for password in (deployment.password, deployment.wanted_password):
+        with suppress(OSError, Refusal), Connection(port, password, 1.0) as server:
+            if server.call("ROLE")[0] != "master":
+                return "replica"
+            nodes = server.call("CLUSTER", "NODES") if deployment.sharded else "\n\n"
+            return "" if nodes.count("\n") < 2 else "moving" if "[" in nodes else "primary"
+    return ""
+
+
+@contextmanager
+def _frozen(deployment, port, pid):
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
+@contextmanager
+def _dropping(selectors):
+    sandbox.cut(selectors)
+    try:
+        yield
+    finally:
+        sandbox.heal(selectors)
+
+
+def _replication_cut(deployment, port, pid):
+    """Stall the replication links of a server. Both ends still take them for alive."""
+    ends = []
+    with suppress(OSError, Refusal), Connection(port, deployment.password, 2.0) as server:
+        for line in server.call("CLIENT", "LIST").splitlines():
+            fields = dict(word.split("=", 1) for word in line.split())
+            if {"M", "S"} & set(fields["flags"]):
+                ends.append([fields[name].rpartition(":")[2] for name in ("addr", "laddr")])
+    return _dropping([f"sport {one} dport {other}" for pair in ends for one, other in (pair, pair[::-1])])
+
+
+@contextmanager
+def _isolated(deployment, port, pid):
+    """Cut a server off from everybody but the writers. They still reach it, as in a split brain."""
+    _connect_from(deployment, port, ISOLATED)
+    sockets = subprocess.run(["ss", "-Htnp"], capture_output=True, text=True, check=True, timeout=60).stdout
+    own = {int(line.split()[3].rpartition(":")[2]) for line in sockets.splitlines() if f"pid={pid}," in line}
+    own |= {port, port + 10_000}
+    with _dropping([f"from {ISOLATED}", *(f"{end} {number}" for number in own for end in ("sport", "dport"))]):
+        try:
+            yield
+        finally:
+            _connect_from(deployment, port, "")
+
+
+def _connect_from(deployment, port, address):
+    for password in (deployment.password, deployment.wanted_password):
+        with suppress(OSError, Refusal), Connection(port, password) as server:
+            server.call("CONFIG", "SET", "bind-source-addr", address)
+            return

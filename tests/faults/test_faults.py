@@ -1,0 +1,60 @@
+"""One short seed of the fault test, and the proof that it finds known losses."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+from tests.faults import engines, sandbox
+from tests.kit.environments import ROOT
+from tests.kit.releases import Missing
+
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(1800)]
+PATIENT = "--node-timeout 30"
+"""No server is taken for dead because the machine is busy."""
+
+
+def search(directory, options):
+    """Run the fault test. Returns its exit code and its output."""
+    if reason := sandbox.why_unavailable():
+        pytest.skip(f"the fault test needs namespaces of its own: {reason}")
+    words = [sys.executable, "-m", "tests.faults", "--logs", directory, *options.split()]
+    done = subprocess.run(words, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=1700)
+    return done.returncode, done.stdout
+
+
+def test_a_killed_resharding_and_a_crashed_primary_lose_nothing(tmp_path):
+    code, output = search(
+        tmp_path,
+        f"--seed 1 --rounds 2 --change grow none --fault kill-deploy crash --victim primary {PATIENT}"
+        " --persistence snapshots --databases 4",
+    )
+    assert (code, output.count("writes confirmed")) == (0, 2), output
+
+
+@pytest.mark.long
+def test_it_finds_replicas_that_write_to_the_wrong_database_after_atomic_moves(tmp_path):
+    options = f"--seed 1 --rounds 1 --change grow --fault none --databases 4 {PATIENT}"
+    code, output = search(tmp_path, f"{options} --without database-rule")
+    assert (code, "wrong-database" in output) == (1, True), output
+    (kept,) = tmp_path.glob("*/seed-1")
+    assert "in database" in (kept / "problems.txt").read_text()
+    assert len([*kept.glob("live/base/log/faults/*.log")]) == 8
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mode", ["cluster", "sentinel"])
+@pytest.mark.parametrize("engine", engines.ENGINES)
+def test_it_finds_the_loss_that_the_guard_prevents(tmp_path, engine, mode):
+    try:
+        if engine != "valkey":
+            engines.redis_program(engine)
+    except Missing as missing:
+        pytest.skip(str(missing))
+    options = f"--engine {engine} --mode {mode} --rounds 1 --change none --fault crash --victim primary"
+    options += " --persistence snapshots --node-timeout 10"
+    code, output = search(tmp_path, f"{options} --without guard")
+    assert (code, "FAILED lost" in output) == (1, True), output
+    code, output = search(tmp_path, options)
+    assert code == 0, output

@@ -1,0 +1,77 @@
+"""A small RESP client without retries. The product uses redis-py, so the writers and the checker do not."""
+
+from __future__ import annotations
+
+import socket
+import struct
+
+ADDRESS = "127.0.0.1"
+CLIENTS = "127.0.0.2"
+"""The source address of the test's own connections. A cut leaves them alone."""
+
+
+class Refusal(Exception):
+    """An error reply."""
+
+
+class Connection:
+    """One connection. Its methods raise `OSError` if it breaks or times out."""
+
+    def __init__(self, port, password, timeout=20.0):
+        self.socket = socket.create_connection((ADDRESS, port), timeout, (CLIENTS, 0))
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.replies = self.socket.makefile("rb")
+        try:
+            self.call("AUTH", password)
+        except BaseException:
+            self.close()
+            raise
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def close(self):
+        self.replies.close()
+        self.socket.close()
+
+    def pipeline(self, commands):
+        """The replies to these commands. An error reply is returned as a `Refusal`."""
+        lines = []
+        for command in commands:
+            words = [str(word).encode("latin-1") for word in command]
+            lines += [b"*%d" % len(words), *(b"$%d\r\n%b" % (len(word), word) for word in words)]
+        self.socket.sendall(b"".join(line + b"\r\n" for line in lines))
+        return [self._read() for _ in commands]
+
+    def call(self, *command):
+        (reply,) = self.pipeline([command])
+        if isinstance(reply, Refusal):
+            raise reply
+        return reply
+
+    def info(self, *sections):
+        return dict(line.split(":", 1) for line in self.call("INFO", *sections).splitlines() if ":" in line)
+
+    def _read(self):
+        line = self.replies.readline().decode("latin-1")
+        if not line.endswith("\r\n"):
+            raise ConnectionError("the server closed the connection")
+        kind, rest = line[0], line[1:-2]
+        if kind == "+":
+            return rest
+        if kind == "-":
+            return Refusal(rest)
+        number = int(rest)
+        if kind == ":":
+            return number
+        if number < 0:
+            return None
+        if kind == "*":
+            return [self._read() for _ in range(number)]
+        value = self.replies.read(number + 2)
+        if len(value) < number + 2:
+            raise ConnectionError("the server closed the connection")
+        return value[:-2].decode("latin-1")
