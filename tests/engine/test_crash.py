@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from redis import ResponseError
-from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster, text
+from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, alive, cluster, text
 from tests.kit.oom_killer import kill_for_memory
 from tests.kit.releases import releases
 from tests.kit.servers import bundled_binary
@@ -118,13 +118,23 @@ def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: P
 
 
 @releases("valkey-8.1", long=("valkey-9.1",))
-@pytest.mark.parametrize("kept", [SNAPSHOTS, replace(EVERYSEC, fsync="always")], ids=["snapshots", "always"])
-def test_a_replaced_target_does_not_win_its_slots_back(tmp_path: Path, binary: Path, kept: Persistence) -> None:
+@pytest.mark.parametrize(
+    ("kept", "in_order"),
+    [(SNAPSHOTS, False), (replace(EVERYSEC, fsync="always"), False), (EVERYSEC, True)],
+    ids=["snapshots", "always", "stopped in order"],
+)
+def test_a_replaced_target_does_not_win_its_slots_back(tmp_path, binary, kept, in_order):
     """The move was finished without it. With its old marks, Valkey takes a new epoch if it hears from the source first."""
     with cluster(tmp_path / "host", binary, kept) as made:
         move_half_a_slot(made)
         source, heir, nodes = made.client(0), made.client(4), made.data(1) / "nodes.conf"
-        made.kill(1)
+        if in_order:
+            pid = made.pid(1)
+            made.client(1).execute_command("CLUSTER SAVECONFIG")
+            os.kill(pid, signal.SIGTERM)  # without a handover
+            wait_for(lambda: not alive(pid), "it has ended")
+        else:
+            made.kill(1)
         heir.execute_command("CLUSTER FAILOVER TAKEOVER")
         wait_for(lambda: len(made.followed(0)) == 2, "the source knows the new primary")
         slot, heir_id = source.execute_command("CLUSTER KEYSLOT", "{a0}"), heir.execute_command("CLUSTER MYID")
@@ -139,6 +149,23 @@ def test_a_replaced_target_does_not_win_its_slots_back(tmp_path: Path, binary: P
         made.start(1)
         wait_for(lambda: made.role(1) == "slave" and made.in_step(1), "it follows its successor")
         assert (made.lost(), heir.dbsize(), made.client(1).dbsize()) == (0, 300, 300)
+
+
+def test_a_replica_that_starts_from_a_snapshot_keeps_writes_in_their_database(tmp_path):
+    """The stream selects a database only when it changes, and Valkey forgets the one in the snapshot."""
+    with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS, ("cluster-databases", "4")) as made:
+        for database, resumes in ((0, 1), (2, 0)):
+            with made.client(0).client() as primary:
+                primary.select(database)
+                primary.set("{a0}before", "x")
+                wait_for(lambda: primary.wait(1, 100) == 1, "the replica has the key")
+                made.must("stop", 3)
+                resumed = primary.info("stats")["sync_partial_ok"]
+                primary.set("{a0}meanwhile", "x")
+                made.start(3)
+                wait_for(lambda: primary.wait(1, 100) == 1, "the replica has both keys")
+                resumed = primary.info("stats")["sync_partial_ok"] - resumed
+            assert (made.client(3).info("keyspace")[f"db{database}"]["keys"], resumed) == (2, resumes)
 
 
 def move_half_a_slot(made: Cluster) -> None:

@@ -271,15 +271,15 @@ def alive(pid: int) -> bool:
 
 
 @contextmanager
-def cluster(root: Path, binary: Path, persistence: Persistence) -> Iterator[Cluster]:
-    """Write the files, mark the data directories, start the servers and form the cluster.
+def cluster(root: Path, binary: Path, persistence: Persistence, *more: tuple[str, str]) -> Iterator[Cluster]:
+    """Write the files, mark the data directories, start the servers and form the cluster. `more` are settings.
 
     Removes everything at the end. If the test fails, it first prints the end of each log.
     """
     with block() as ports:
         first = ports[0]
         made = site(root, first, PASSWORD)
-        settings = (*made.spec.settings, ("repl-diskless-sync-delay", "0"))
+        settings = (*made.spec.settings, ("repl-diskless-sync-delay", "0"), *more)
         made.spec = replace(made.spec, persistence=persistence, settings=settings)
         server = Path(made.blueprint.engine.server)
         server.parent.mkdir(parents=True)

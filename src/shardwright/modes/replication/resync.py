@@ -75,5 +75,9 @@ def backlog_advice(restarted: Iterable[Resync | None]) -> tuple[str, ...]:
 
 
 def _knows_where_it_stood(view: ObservedServer) -> bool:
-    """Whether the server finds its replication offset in the file that it loads at its start."""
-    return not view.aof_enabled and view.settings.get("save") != ""
+    """Whether the server finds its replication offset in the file that it loads at its start.
+
+    In a cluster with several databases, the guard makes it forget the offset unless the last write went to database 0.
+    """
+    one_database = view.settings.get("cluster-databases", "1") == "1"
+    return one_database and not view.aof_enabled and view.settings.get("save") != ""
