@@ -17,6 +17,7 @@ from tests.kit.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
+from shardwright.adapters.clock import RealClock
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
@@ -294,3 +295,29 @@ def test_a_deploy_that_is_killed_before_or_after_any_effect_is_finished(
         killed += kill_at(range(len(killed), len(killed) + 3), prepare, tmp_path, binary)
     print(f"\nkilled at {sum(killed)} moments")
     assert sum(killed) >= 10
+
+
+@releases("valkey-9.1")
+def test_the_wait_for_a_copy_ends_early_if_a_server_has_died(machine):
+    class Skipping(RealClock):
+        """Once the server is dead, each pause counts as 30 s."""
+
+        skipped = 0
+
+        def now(self):
+            return super().now() + self.skipped
+
+        def sleep(self, seconds):
+            self.skipped += 30 * (machine.ports[2] not in machine.running)
+            super().sleep(seconds)
+
+    def kill(event):
+        if event.phase == "copy the primary" and machine.ports[2] in machine.running:
+            machine.kill(machine.ports[2])
+
+    clock = Skipping()
+    with machine.context() as context, pytest.raises(ApplyError, match="nothing listens on that port"):
+        machine.environment.mode.deploy(
+            replace(context, clock=clock, progress=kill), extra_findings=(), saved_plan=None
+        )
+    assert 0 < clock.skipped < 600

@@ -34,6 +34,8 @@ from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.server.error_replies import RefusalReason, reason_of
 
 _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
+DOWN_LIMIT = 90.0
+"""Seconds for which a process may be down while replicas copy the primary. The copy itself may take much longer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +135,11 @@ class PhaseRunner:
     def _await_end(self, phase: Phase, before: State) -> None:
         clock = self.context.clock
         started, trial = clock.now(), SettingsTrial(phase, before.servers, clock)
+        all_ran = started
         while True:
             state = observe(self.topology, self.context.transport)
+            if phase.until is not Until.REPLICATING or all(s.reason != "refused" for s in state.silences.values()):
+                all_ran = clock.now()
             lacking = unmet(phase, self.topology, before, state)
             if phase.until is Until.TESTED and not state.silences:
                 lacking = trial.lacks(state.servers, lacking)
@@ -146,6 +151,8 @@ class PhaseRunner:
             waited = clock.now() - started
             if waited > phase.limit:
                 raise self._timed_out(phase, lacking, detail, state)
+            if clock.now() - all_ran > DOWN_LIMIT:
+                raise self._timed_out(replace(phase, limit=DOWN_LIMIT), lacking, detail, state)
             self._tell(phase, Moment.WAITING, detail)
             clock.sleep(min(0.1 + waited / 10, 0.3))
 
