@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,9 +12,12 @@ from tests.kit.backups import PASSWORD, Site
 from tests.kit.clusters import Lab, assert_kept, fill, lab
 from tests.kit.hints import advised
 from tests.kit.releases import releases
+from tests.kit.servers_supervisor import ServersSupervisor
 from tests.kit.typed_lines import prints, succeeds
 
+from shardwright.errors import PlanError
 from shardwright.model.report import Finding
+from shardwright.modes.cluster.control.converge import converge
 
 pytestmark = pytest.mark.engine
 SLOT = key_slot(b"b")
@@ -70,3 +74,22 @@ def test_all_databases_are_counted_even_if_the_server_refuses_transactions(tmp_p
         assert about_keys(made) == [hidden]
         holder.execute_command("ACL SETUSER default -cluster|countkeysinslot")
         assert [finding.code for finding in about_keys(made)] == ["keys-uncounted"]
+
+
+@releases("valkey-9.1")
+def test_no_server_restarts_while_keys_are_hidden(tmp_path, binary):
+    with lab(tmp_path, binary=binary, settings={"appendonly": "yes"}) as made:
+        made.converge()
+        port = next(port for port, slots in made.primary_ports().items() if SLOT in slots)
+        made[made.ports.index(port)].set("b", "v")
+        holder, runs = hide(made, ["b"]), [made[n].info()["run_id"] for n in range(6)]
+        wanted = replace(made.topology, settings=(("appendonly", "yes"), ("tcp-backlog", "600")))
+        supervisor = ServersSupervisor(made.servers, settings={"tcp-backlog": "600"})
+        context = replace(made.context(), supervisor=supervisor)
+        with pytest.raises(PlanError, match="has 1 key that no client can reach") as refused:
+            converge(wanted, context)
+        assert [made[n].info()["run_id"] for n in range(6)] == runs
+        holder.execute_command(*advised("restart-deletes-keys", str(refused.value), "CLUSTER").split())
+        converge(wanted, context)
+        assert all(made[n].config_get("tcp-backlog") == {"tcp-backlog": "600"} for n in range(6))
+        assert_kept(made, {"b": "v"})

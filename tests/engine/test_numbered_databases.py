@@ -38,6 +38,23 @@ def test_the_price_of_a_move_counts_keys_in_all_databases(tmp_path: Path) -> Non
         assert in_third(target).dbsize() == 200
 
 
+@pytest.mark.parametrize(("databases", "kept"), [("1", 1), pytest.param("4", 3, marks=pytest.mark.long)])
+def test_the_plan_says_when_a_move_drops_pending_entries_of_trimmed_messages(tmp_path, databases, kept):
+    with formed(tmp_path, 6, settings={"cluster-databases": databases}) as made:
+        source, target = (redis.Redis(port=port) for port in ends(made))
+        key, moved = f"{{{leaving_tag(made)}}}jobs", shifted(made)
+        assert preview_plan(moved, made.context()).price.advice == ()
+        source.xgroup_create(key, "workers", mkstream=True)
+        for n in range(3):
+            source.xadd(key, {"job": n})
+        source.xreadgroup("workers", "one", {key: ">"})
+        source.xtrim(key, 1, approximate=False)
+        advice = preview_plan(moved, made.context()).price.advice
+        converge(moved, made.context())
+        assert target.xpending(key, "workers")["pending"] == kept
+        assert any("lose the pending entries" in line for line in advice) == (kept < 3)
+
+
 def contents(port):
     """All keys of one server, with their databases and values."""
     found = {}

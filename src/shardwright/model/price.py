@@ -42,7 +42,7 @@ class Price:
     Attributes:
         phases: one price for each phase.
         gaps: what could not be counted, and why.
-        advice: what would make the plan cheaper.
+        advice: what would make the plan cheaper, and what its moves do not keep.
     """
 
     phases: tuple[PhasePrice, ...]

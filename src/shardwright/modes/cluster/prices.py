@@ -30,6 +30,9 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.rates import COPIED_BYTES, FAILOVER, FOLLOWS, START
 from shardwright.modes.replication.resync import backlog_advice
 
+TRIMMED_ENTRIES = "in streams that move, consumer groups lose the pending entries of trimmed or deleted messages"
+"""An atomic migration rebuilds pending entries with XCLAIM, which skips these. MIGRATE keeps them."""
+
 
 @dataclass(frozen=True, slots=True)
 class Weight:
@@ -60,6 +63,9 @@ def price(
     copies = _Copies.of(state)
     phases = tuple(_phase(phase, state, weights, copies) for phase in made.phases)
     advice = backlog_advice(resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
+    atomic = [_Move.of(s, weights.get(s.node)) for s in made.steps if isinstance(s, MigrateSlots) and s.atomic]
+    if any(move.keys != 0 for move in atomic):
+        advice = (*advice, TRIMMED_ENTRIES)
     return Price(phases, tuple(f"{seat}: {why}" for seat, why in (gaps or {}).items()), advice)
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Failover, Forget, Phase, Plan, Until, steps_of
+from shardwright.model.plan import Failover, Forget, Phase, Plan, Restart, Until, steps_of
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
@@ -18,6 +18,7 @@ from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.cluster.control.broken_move import close_broken_move
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.earlier_run import await_earlier_run
+from shardwright.modes.cluster.control.hidden_keys import refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.observe import read_state, refit
 from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
@@ -136,11 +137,17 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
     topology = outcome.topology
     runner = PhaseRunner(topology, context, known)
     failures, rounds = 0, ROUNDS + len(made.phases)
+    keys_counted = False
     for _ in range(rounds):
         require_consent(made, context.allowed)
         if made.empty:
             return
         phase = made.phases[0]
+        if phase.until in (Until.MOVED, Until.CLOSED):
+            keys_counted = False
+        elif not keys_counted and any(isinstance(step, Restart) for step in phase.steps):
+            refuse_restart_with_hidden_keys(outcome.state, context.transport)
+            keys_counted = outcome.state.agreed
         after = runner.carry_out(phase, outcome.state, last=failures == TRIES - 1)
         if after is None and phase.until in (Until.MOVED, Until.OWNER_KNOWN, Until.CLOSED):
             failures += 1

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from shardwright.errors import PlanError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
@@ -23,6 +24,7 @@ from shardwright.ports import Transport
 
 TIMEOUT = 30.0
 """Seconds for one exchange."""
+UNLOCATED = "but does not say in which slots"
 
 
 def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
@@ -46,7 +48,18 @@ def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
         elif held := {slot: keys for slot, keys in counts.items() if keys}:
             yield from _by_owner(seat, held, state)
         elif outside and closed == ALL_SLOTS:  # Redis 8.8 reports 0 for slots that it does not own
-            yield _uncounted(seat, f"it has {count(outside, 'key')} there, but does not say in which slots")
+            yield _uncounted(seat, f"it has {count(outside, 'key')} there, {UNLOCATED}")
+
+
+def refuse_restart_with_hidden_keys(state: ClusterState, transport: Transport) -> None:
+    """Stop before a rolling restart if keys are hidden: Valkey and newer Redis delete them when they start.
+
+    Raises:
+        PlanError: ``restart-deletes-keys``.
+    """
+    for finding in hidden_keys(state, transport):
+        if finding.severity is Severity.ERROR or finding.message.endswith(UNLOCATED):
+            raise PlanError("restart-deletes-keys", f"no server is restarted: {finding.message}", hint=finding.hint)
 
 
 def _count_outside(primaries: Mapping[Seat, NodeState], transport: Transport) -> dict[Seat, int | None]:
