@@ -25,9 +25,10 @@ def would_resync_partially(node: NodeState, primary: NodeState) -> bool:
     """Whether `node`, which is a primary now, would become a replica of `primary` without a full copy.
 
     This happens if `primary` was its replica and continues the same history. It is wrong here, because a primary
-    becomes a replica only when it has no keys left.
+    becomes a replica only when it has no keys left. Or both were reset, which deleted the functions of the replica only.
     """
-    return node.role is Role.PRIMARY and _continues(primary, node)
+    differs = bool(primary.view.keys) or primary.view.functions != node.view.functions
+    return node.role is Role.PRIMARY and differs and _continues(primary, node)
 
 
 def awaits_other_history(node: NodeState, state: ClusterState) -> bool:
@@ -40,11 +41,10 @@ def awaits_other_history(node: NodeState, state: ClusterState) -> bool:
         return False
     if node.view.history in (primary.view.history, primary.view.former_history):
         return False
-    return any(other.slots and _continues(other, node) for other in state.nodes.values())
+    return any(other.slots and other.view.keys and _continues(other, node) for other in state.nodes.values())
 
 
 def _continues(primary: NodeState, node: NodeState) -> bool:
-    """Whether `primary` has keys, and has continued the history of `node` since a failover."""
+    """Whether `primary` has continued the history of `node` since a failover."""
     one, other = node.view, primary.view
-    follows = bool(one.history) and one.history == other.former_history and one.offset < other.former_until
-    return bool(other.keys) and follows
+    return bool(one.history) and one.history == other.former_history and one.offset < other.former_until
