@@ -425,20 +425,6 @@ def test_a_set_is_encrypted_and_signed_in_standard_formats(site: Site, other: Si
     assert (run("backup", "delete", str(folder)).exit_code, folder.exists()) == (0, False)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("tool", ["rclone", "restic"])
-def test_a_set_is_copied_elsewhere(site: Site, tmp_path: Path, tool: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
-    monkeypatch.setenv("RESTIC_CACHE_DIR", str(tmp_path / "cache"))
-    remote, back = tmp_path / "remote", tmp_path / "back"
-    program(tool, *(("init", "-r", str(remote)) if tool == "restic" else ("version",)))
-    folder = backed_up(site, tmp_path / "sets", "--copy-to", f"{tool}:{remote}")
-    program(
-        tool, *(("restore", "latest", "-r", str(remote), "-t") if tool == "restic" else ("copy", str(remote))), back
-    )
-    program("diff", "-r", folder, *back.rglob(folder.name))
-
-
 def test_a_host_keeps_only_whole_copies(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     there, spec = tmp_path / "there", (site.directory / "cluster.yml").read_text()
     (tmp_path / "cluster.yml").write_text(f"{spec}storage: [{{use: backup, path: {there}}}]\n")

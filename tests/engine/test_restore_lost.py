@@ -16,12 +16,11 @@ from tests.kit.releases import releases
 from tests.kit.stale_readers import stale_readers
 from tests.kit.waiting import wait_for
 
+from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.deploy import APPLY
 from shardwright.app.environment import load
 from shardwright.app.request import Request
-from shardwright.app.restore.keys import open_backup
 from shardwright.app.run import FrontEnd, open_session, run_stages
-from shardwright.backups.control.backup_directory import find_set
 from shardwright.backups.control.restore_keys import HiddenKeyWriter
 from shardwright.errors import ShardwrightError
 from shardwright.model.plan import Phase
@@ -62,7 +61,8 @@ def restore(site: Site, *allow: str, backups: bool = True, errors: Collection[st
     request = Request(Command.APPLY, allow=("loses-shard", *allow), restart=False, reports=here, server=server)
     with open_session(load(here / "cluster.yml"), request, FrontEnd()) as session:
         if backups:
-            session.lost_from = open_backup(find_set(here / "sets", session.environment.spec.name), request)
+            chosen = chosen_set(here / "sets", session.environment.spec.name, request, session.progress)
+            session.lost_from, _ = session.resources.enter_context(chosen)
         report = run_stages(session, APPLY).report
     assert (report.healthy, codes(report, "error")) == (not errors, {*errors}), report
     return {finding.code for finding in report.findings}

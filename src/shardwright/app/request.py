@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from shardwright.app.run_options import read_bandwidth, read_consents, read_seconds, read_switch
 from shardwright.errors import PlanError, unchanged
+from shardwright.model.backup_place import Place, Remote, is_remote, read_remote
 from shardwright.model.drill import DrillKind
 from shardwright.model.run import Command
 
@@ -52,7 +53,7 @@ class Request:
     primary: str = ""
     bandwidth: float | None = None
     apt_lock_wait: int = 120
-    from_backup: Path | None = None
+    from_backup: Place | None = None
     into: Into | None = None
     shard: str = ""
     remount: bool = False
@@ -65,13 +66,15 @@ class Request:
     drill: DrillKind = DrillKind.PROCESS
     drill_target: str = ""
     confirm_drill: str | None = None
-    to: Path | None = None
+    to: Place | None = None
     resume: bool = False
     recipients: Path | None = None
     signing_key: Path | None = None
     group: str = ""
     copy_to: str = ""
     via: str = ""
+    keep_copies: int | None = None
+    partial: bool = False
     deep: bool = False
 
 
@@ -97,6 +100,12 @@ def _path(name: str, value: object) -> Path:
     return Path(str(value)).expanduser()
 
 
+def _place(name: str, value: object) -> Place:
+    if isinstance(value, Remote):
+        return value
+    return read_remote(value) if isinstance(value, str) and is_remote(value) else _path(name, value)
+
+
 def _consents(_: str, value: object) -> tuple[str, ...]:
     items = value if isinstance(value, list | tuple | set | frozenset) else [value]
     return read_consents(word for item in items for word in str(item).split(","))
@@ -106,10 +115,10 @@ def _bandwidth(_: str, value: object) -> float:
     return read_bandwidth(str(value))
 
 
-def _keep(_: str, value: object) -> int:
+def _keep(name: str, value: object) -> int:
     text = str(value)
     if not (text.isascii() and text.isdecimal()):
-        raise PlanError("keep-invalid", f"keep is {text!r}, wanted a number", hint="--data keep=1")
+        raise PlanError("keep-invalid", f"{name} is {text!r}, wanted a number", hint=f"--data {name}=1")
     return int(text)
 
 
@@ -137,7 +146,7 @@ OPTIONS: Mapping[str, Option] = {
     "primary": Option(_text, "SERVER", "With Sentinels: make this server the primary, by a planned failover."),
     "bandwidth": Option(_bandwidth, "SIZE", "Limit for the data that is moved, in bytes per second: 50mb."),
     "apt_lock_wait": Option(read_seconds, "SECONDS", "Wait so long while another process installs packages."),
-    "from_backup": Option(_path, "DIR", "Restore this backup, or the newest one in this directory."),
+    "from_backup": Option(_place, "DIR", "Restore this backup, or the newest one in this directory."),
     "into": Option(_into, "KIND", "What gets the data: new (a cluster without data), lost-shards, or running."),
     "shard": Option(_text, "NAME", "Write only the keys of this shard that the running cluster lacks."),
     "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
@@ -149,13 +158,15 @@ OPTIONS: Mapping[str, Option] = {
     "drill": Option(_drill, "KIND", "What to break: process, host or zone. Default: process."),
     "drill_target": Option(_text, "NAME", "Which one to break. Default: the one with the most primaries."),
     "confirm_drill": Option(_text, "NAME", "The cluster's name, to confirm the drill."),
-    "to": Option(_path, "DIR", "Directory of the backups."),
+    "to": Option(_place, "DIR", "Directory of the backups, or restic:REPOSITORY, or rclone:REMOTE:PATH."),
     "resume": Option(read_switch, "", "Complete the last backup, if it was interrupted."),
     "recipients": Option(_path, "FILE", "Encrypt with age for the public keys in this file."),
     "signing_key": Option(_path, "FILE", "Sign the manifest with this private ssh key."),
     "group": Option(_text, "NAME", "Let this group read the backup."),
     "copy_to": Option(_text, "PLACE", "Then copy it to restic:REPOSITORY or rclone:REMOTE:PATH."),
     "via": Option(_text, "HOST", "This host makes the copy. PLACE may be its backup directory."),
+    "keep_copies": Option(_keep, "N", "How many copies of restic or rclone stay. Default: all."),
+    "partial": Option(read_switch, "", "If shards are down, back up the others, as a partial backup."),
 }
 
 _SERVERS = ("allow", "plan", "restart", "rebalance_primaries", "primary", "bandwidth", "deep", "reports")
@@ -173,7 +184,7 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
     Command.DRILL: ("drill", "drill_target", "confirm_drill", "reports"),
     Command.REMOUNT: ("allow", "reports"),
     Command.BACKUP: (
-        *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via"),
+        *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via", "keep_copies", "partial"),
         *("bandwidth", "server", "reports"),
     ),
     Command.BACKUP_DRILL: (*_BACKUP_FILES, "allow", "reports"),
@@ -208,6 +219,15 @@ def _check_backup(request: Request) -> None:
         raise PlanError("option-refused", "the directory of the backups is missing", hint="--data to=DIRECTORY")
     if request.keep == 0:
         raise PlanError("keep-invalid", "keep is '0', wanted 1 or more backups", hint="--data keep=7")
+    if request.keep_copies == 0:
+        raise PlanError("keep-invalid", "keep_copies is '0', wanted 1 or more copies", hint="--data keep_copies=7")
+    if request.keep_copies and (request.via or not request.copy_to):
+        text = "keep_copies is for copies that this machine makes with restic or rclone"
+        raise PlanError("option-refused", text, hint="leave out keep_copies; or give copy_to without via")
+    for name in ("resume", "group"):
+        if getattr(request, name) and isinstance(request.to, Remote):
+            text = f"{name} is for backups in a directory, but these go to {request.to.program}"
+            raise PlanError("option-refused", text, hint=f"leave out {name}; or back up to a directory, with copy_to")
 
 
 def _restore(request: Request) -> Request:

@@ -6,10 +6,12 @@ The reader ignores fields that it does not know, so a later version may add some
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
 from typing import Any
 
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
-from shardwright.model.slots import ALL_SLOTS, SlotSet
+from shardwright.model.slots import SlotSet
 
 MANIFEST = "manifest.json"
 SIGNATURE, USERS, SPEC = f"{MANIFEST}.sig", "users.acl", "cluster.yml"
@@ -17,12 +19,26 @@ ENCRYPTED = ".age"
 """The suffix of an encrypted file."""
 FORMAT = 1
 """Increased when older versions can no longer read a set."""
+PARTIAL_FORMAT = 2
+"""Only for a set that lacks shards. Older versions refuse it, and can still read the whole sets of this version."""
+_FILES = (f".{MANIFEST}", SIGNATURE, ".*.done", *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)))
+
+
+def is_file_of_set(name: str) -> bool:
+    """Return whether shardwright writes files of this name beside a manifest."""
+    return any(fnmatchcase(name, pattern) for pattern in _FILES)
+
+
+def is_torn(backup: BackupSet, sizes: Mapping[str, int]) -> bool:
+    """Return whether a file is missing, or a snapshot has the wrong size. `sizes`: the bytes of the files that exist."""
+    cut = any(sizes.get(shard.file) != shard.size for shard in backup.shards)
+    return cut or not all(file in sizes for file in backup.files)
 
 
 def to_json(backup: BackupSet) -> str:
     """Return the text of the manifest."""
     fields = {
-        "format": FORMAT,
+        "format": PARTIAL_FORMAT if backup.partial else FORMAT,
         "name": backup.name,
         "cluster": backup.cluster,
         "made": backup.made,
@@ -34,6 +50,8 @@ def to_json(backup: BackupSet) -> str:
         "users": list(backup.users),
         "files": dict(backup.files),
     }
+    if backup.partial:
+        fields["missing_shards"] = list(backup.missing_shards)
     return json.dumps(fields, indent=2) + "\n"
 
 
@@ -41,12 +59,12 @@ def from_json(text: str) -> BackupSet:
     """Return the set that a manifest describes.
 
     Raises:
-        ValueError: the text is not a manifest, or its shards do not have all slots.
+        ValueError: the text is not a manifest, or the shards of a whole set do not have all slots.
     """
     try:
         fields: dict[str, Any] = json.loads(text)
-        if (found := fields["format"]) != FORMAT:
-            raise ValueError(f"format {found!r}, wanted {FORMAT}")
+        if (found := fields["format"]) not in (FORMAT, PARTIAL_FORMAT):
+            raise ValueError(f"format {found!r}, wanted {FORMAT} or {PARTIAL_FORMAT}")
         backup = BackupSet(
             name=fields["name"],
             cluster=fields["cluster"],
@@ -58,16 +76,14 @@ def from_json(text: str) -> BackupSet:
             functions=fields["functions"],
             users=tuple(map(_user, fields["users"])),
             files=fields.get("files", {}),
+            missing_shards=tuple(map(str, fields["missing_shards"])) if found == PARTIAL_FORMAT else (),
         )
         for file in backup.files:
             _require_name(file)
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"{type(error).__name__}: {error}") from error
-    held = SlotSet()
-    for shard in backup.shards:
-        held |= shard.slots
-    if missing := ALL_SLOTS - held:
-        raise ValueError(f"no shard holds the slots {missing}")
+    if backup.missing_slots and not (backup.partial and backup.shards):
+        raise ValueError(f"no shard holds the slots {backup.missing_slots}")
     return backup
 
 

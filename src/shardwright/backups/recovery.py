@@ -59,7 +59,7 @@ def _backup(state: RecoveryState, schedule: BackupSchedule, now: float) -> Itera
     name, age = state.cluster, now - state.point
     hint = f"see the log of the scheduled job; to back up now: shardwright backup create {ENVIRONMENT}"
     if not state.backup:
-        text = f"{schedule.directory} has no complete backup of {name}; wanted {schedule.period} ones"
+        text = f"{schedule.place} has no complete backup of {name}; wanted {schedule.period} ones"
         yield Finding("backup-missing", Severity.WARNING, name, text, hint)
         return
     text = f"a restore of {state.backup} would lose writes since {_time(state.point)} ({_age(age)})"

@@ -1,33 +1,94 @@
-"""Which backups matter beside the newest good one: the last before a loss of keys, and newer ones that are torn. Pure."""
+"""Which backups stay, and which matter beside the newest whole one. Pure.
+
+Those are newer ones that are torn or partial, and the last one before a loss of keys.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
+from dataclasses import dataclass
 
 from shardwright.model.backup import BackupSet
+from shardwright.model.backup_place import Place, cluster_of, time_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count
 
 
-def before_collapse(sets: Sequence[BackupSet]) -> list[BackupSet]:
-    """The sets that have more than twice the keys of every later one. `sets` are of one cluster, the oldest first.
+@dataclass(frozen=True, slots=True)
+class ListedSet:
+    """One folder among the backups.
+
+    Attributes:
+        folder: where it is.
+        backup: its manifest; None if the set can't be restored.
+        has_manifest: false if the backup was interrupted, or is still running.
+    """
+
+    folder: Place
+    backup: BackupSet | None
+    has_manifest: bool = True
+
+    def is_whole_of(self, cluster: str) -> bool:
+        """Return whether it has all shards of `cluster`."""
+        return self.backup is not None and self.backup.cluster == cluster and not self.backup.partial
+
+
+def before_collapse(newest: BackupSet, earlier: Sequence[ListedSet]) -> list[ListedSet]:
+    """The sets that have more than twice the keys of every later whole one. `earlier` has the newest first.
 
     They may hold the only copy of data that was deleted by mistake.
     """
-    return [one for n, one in enumerate(sets[:-1]) if one.keys > 2 * max(later.keys for later in sets[n + 1 :])]
+    found, most = [], newest.keys
+    for listed in earlier:
+        if listed.backup is None or listed.backup.cluster != newest.cluster:
+            continue
+        if listed.backup.keys > 2 * most:
+            found.append(listed)
+        if not listed.backup.partial:
+            most = max(most, listed.backup.keys)
+    return found
 
 
-def collapse_finding(folder: Path, earlier: BackupSet, newest: BackupSet) -> Finding:
+def expired_sets(newest: BackupSet, others: Sequence[ListedSet], keep: int) -> list[ListedSet]:
+    """The sets to delete after the whole backup `newest`, the oldest first. `others` has the newest first.
+
+    Those are the interrupted ones, and all that are older than the newest `keep` whole ones. A set with a manifest that
+    can't be read stays: it may be good. So do those of `before_collapse`, and those that began after `newest`.
+    """
+    earlier = [listed for listed in others if time_of(listed.folder.name) <= time_of(newest.name)]
+    spared, expired, whole = before_collapse(newest, earlier), [], 1
+    for listed in earlier:
+        if listed.backup is None:
+            if not listed.has_manifest and cluster_of(listed.folder.name) == newest.cluster:
+                expired.append(listed)
+        elif listed.backup.cluster == newest.cluster:
+            if whole >= keep and listed not in spared:
+                expired.append(listed)
+            whole += not listed.backup.partial
+    return expired[::-1]
+
+
+def collapse_finding(folder: Place, earlier: BackupSet, newest: BackupSet) -> Finding:
     """The warning about a set of `before_collapse`, which is in `folder`."""
     text = f"this backup has {count(newest.keys, 'key')}, but that of {earlier.made} has {earlier.keys:,}, so it stays"
     hint = f"if the keys are gone on purpose: shardwright backup delete {folder}"
     return Finding("backup-keys-collapsed", Severity.WARNING, newest.cluster, text, hint)
 
 
-def torn_finding(torn: Path, used: BackupSet) -> Finding:
+def torn_finding(torn: Place, used: BackupSet) -> Finding:
     """The error of a drill, and the warning of a restore, that passes over the newer set in `torn`."""
     text = f"the newest backup, {torn.name}, is not whole; the older one of {used.made} is used"
     hint = f"copy it again from where it came; or: shardwright backup create {ENVIRONMENT} --to {torn.parent}"
     return Finding("backup-torn", Severity.ERROR, used.cluster, text, hint)
+
+
+def lack_of(partial: BackupSet) -> str:
+    """What a partial set does not have, in words."""
+    return f"it lacks {', '.join(partial.missing_shards)} (slots {partial.missing_slots})"
+
+
+def partial_finding(folder: Place, partial: BackupSet, used: BackupSet) -> Finding:
+    """The warning of a drill or a restore that passes over the newer, partial set in `folder`."""
+    text = f"{folder} is newer, but {lack_of(partial)}; the whole backup of {used.made} is used"
+    return Finding("backup-partial", Severity.WARNING, used.cluster, text)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
-from shardwright.model.slots import SlotSet
+from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, size
 
 
@@ -132,10 +132,11 @@ class BackupSet:
         made: the set has all writes from before this time; ISO 8601 in UTC, to the second.
         product, version: product and version of the servers.
         tool_version: version of shardwright.
-        shards: one snapshot for each shard; together they cover all 16,384 slots.
+        shards: one snapshot for each shard; together they cover all 16,384 slots, unless the set is partial.
         functions: function libraries: name to SHA-256 of the code.
         users: the names of the users.
         files: the files beside the snapshots: name to SHA-256.
+        missing_shards: the names of the shards that were down.
     """
 
     name: str
@@ -148,6 +149,20 @@ class BackupSet:
     functions: Mapping[str, str]
     users: tuple[str, ...]
     files: Mapping[str, str] = field(default_factory=dict)
+    missing_shards: tuple[str, ...] = ()
+
+    @property
+    def partial(self) -> bool:
+        """Whether the set was made without some shards."""
+        return bool(self.missing_shards)
+
+    @property
+    def missing_slots(self) -> SlotSet:
+        """The slots that no snapshot holds."""
+        slots = ALL_SLOTS
+        for shard in self.shards:
+            slots -= shard.slots
+        return slots
 
     @property
     def keys(self) -> int:
@@ -165,4 +180,5 @@ class BackupSet:
         return sum(shard.size for shard in self.shards)
 
     def __str__(self) -> str:
-        return f"{count(self.keys, 'key')} of {count(len(self.shards), 'shard')}, {size(self.size)}"
+        text = f"{count(self.keys, 'key')} of {count(len(self.shards), 'shard')}, {size(self.size)}"
+        return f"{text}, without {', '.join(self.missing_shards)}" if self.partial else text

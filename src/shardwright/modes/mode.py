@@ -170,6 +170,9 @@ class Mode(Protocol):
             PlanError: ``slots-unsettled``: a primary is missing, a slot is moving, or the servers disagree.
         """
 
+    def serving_shards(self, transport: Transport) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
+        """Like `settled_shards`, but some shards may be down. Returns the others, and the names of those."""
+
     def hand_over(self, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
         """Let replicas take over from the `leaving` servers, which can't write to their disks. Returns the plan.
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from shardwright.model.backup_place import Place, read_place
+
 
 class Period(StrEnum):
     """How often a job runs. Weekly jobs run on Sunday."""
@@ -29,7 +31,7 @@ class BackupSchedule:
     """When backups are made and tested.
 
     Attributes:
-        directory: absolute path of the backups, on the machine that makes them.
+        directory: absolute path of the backups, on the machine that makes them; or a remote of restic or rclone.
         period: how often a backup is made.
         drill: how often the newest backup is restored as a test.
         at: start of a backup, in minutes after midnight UTC.
@@ -45,3 +47,8 @@ class BackupSchedule:
     keep: int
     options: tuple[str, ...] = ()
     drill_options: tuple[str, ...] = ()
+
+    @property
+    def place(self) -> Place:
+        """Where the backups are."""
+        return read_place(self.directory)

@@ -14,6 +14,7 @@ from typing import LiteralString
 
 from pydantic_core import PydanticCustomError
 
+from shardwright.model.backup_place import is_remote
 from shardwright.spec.jump_host import hops
 from shardwright.spec.model import Ssh
 
@@ -160,6 +161,16 @@ def path(text: str) -> str:
         raise refuse("path-malformed", _described(text), "letters, digits and . _ / @ + ~ - only")
     if text.startswith("-"):
         raise refuse("path-malformed", _described(text), "no '-' first, which tools take for an option")
+    return text
+
+
+def backup_place(text: str) -> str:
+    """A path; or a remote of restic or rclone that has no password and needs no quoting."""
+    if not is_remote(text):
+        return path(text)
+    if text == "rclone:" or not _PATH.fullmatch(text.replace(":", "/")) or re.search(r"://[^/]*:[^/]*@", text):
+        wanted = "restic:REPOSITORY or rclone:REMOTE:PATH, with letters, digits and . _ / @ + ~ - : only"
+        raise refuse("path-malformed", "a remote that is empty, or has a password or other characters", wanted)
     return text
 
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 from typing import Any
 
+from shardwright.model.backup_place import is_remote
 from shardwright.spec.backup_schedule import BackupSchedule, Period
 from shardwright.spec.checks import all_local
 from shardwright.spec.draft import Draft
@@ -93,7 +94,7 @@ def schedule_of(draft: Draft) -> BackupSchedule | None:
         return None
     hour, minute = map(int, section.at.split(":"))
     return BackupSchedule(
-        directory=str(local_path(draft, section.to)),
+        directory=section.to if is_remote(section.to) else str(local_path(draft, section.to)),
         period=Period(section.schedule),
         drill=Period(section.drill),
         at=hour * 60 + minute,

@@ -49,7 +49,9 @@ class MountSection(Section):
 class BackupSection(Section):
     """Scheduled backups, and the drills that test them."""
 
-    to: PathText = Field(description="a directory of the machine that backs up")
+    to: Annotated[str, AfterValidator(names.backup_place)] = Field(
+        description="a directory of the machine that backs up, restic:REPOSITORY or rclone:REMOTE:PATH"
+    )
     schedule: Annotated[str, AfterValidator(word(Period))] = Field(
         default="daily", description="hourly, daily or weekly"
     )

@@ -1,4 +1,4 @@
-"""The use case `backup`: saves a snapshot of every shard, as one set in a local directory.
+"""The use case `backup`: saves a snapshot of every shard, as one set in a directory, or with restic or rclone.
 
 Only one server at a time makes a snapshot, so no host needs memory for two. After the last snapshot, the slots must
 have the same owners as before the first one. Otherwise, keys could be in two snapshots, or in none.
@@ -7,7 +7,9 @@ have the same owners as before the first one. Otherwise, keys could be in two sn
 from __future__ import annotations
 
 import shutil
+import tempfile
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -17,27 +19,32 @@ from shardwright.app.backup.data_access import (
     connect,
     finish_restore,
     free_memory,
+    has_restore_marker,
     members,
     undisturbed,
     unfinished_restore,
     without_differing_replicas,
 )
 from shardwright.app.backup.local_engine import local_engine
-from shardwright.app.backup.second_copy import Retention, copy_backup, read_destination
+from shardwright.app.backup.old_sets import OldSets
+from shardwright.app.backup.second_copy import Destination, Retention, copy_backup, read_destination
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import UNANSWERED, ask, read_functions, read_info, read_loads
-from shardwright.backups.control.backup_directory import create_set, delete_old_sets, interrupted_set, list_sets
+from shardwright.backups.control.backup_directory import create_set, interrupted_set
 from shardwright.backups.control.copy_shard import NOT_SENT, ShardCopier
+from shardwright.backups.control.remote_stores import remote_store
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.manifest import SPEC, USERS
-from shardwright.backups.retention import before_collapse, collapse_finding
+from shardwright.backups.retention import lack_of
 from shardwright.backups.sources import copy_step
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot
+from shardwright.model.backup_place import PARTIAL, Place, Remote, read_remote
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.run_context import RunContext
+from shardwright.ports import Transport
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of
 
@@ -47,10 +54,11 @@ SETTLE_SECONDS, PAUSE = 60.0, 0.5
 
 @dataclass(frozen=True, slots=True)
 class BackupPlan:
-    """What a backup copies: one step for each shard."""
+    """What a backup copies: one step for each of `shards`. `down`: the names of the shards that it leaves out."""
 
     steps: tuple[CopyShard, ...]
     shards: tuple[ShardState, ...]
+    down: tuple[str, ...]
 
 
 def plan_backup(session: Session, context: RunContext) -> BackupPlan:
@@ -60,90 +68,148 @@ def plan_backup(session: Session, context: RunContext) -> BackupPlan:
         ShardwrightError: the cluster is not whole or half restored, or a server lacks memory.
     """
     transport = context.transport
-    shards = session.mode.settled_shards(transport)
-    if name := unfinished_restore(shards, transport):
+    shards, down = _shards(session, transport)
+    if down and has_restore_marker(shards, transport):
+        text = "the cluster holds only a part of a backup"
+        raise PlanError("restore-unfinished", text, hint="repair the cluster, and finish that restore. Then back up")
+    if not down and (name := unfinished_restore(shards, transport)):
         text = f"the cluster holds only a part of the backup {name}"
         raise PlanError("restore-unfinished", text, hint=f"{finish_restore(name)}  Then back up")
     loads = read_loads(transport, members(shards))
     memory = free_memory(session, loads)
     sources = without_differing_replicas(session, shards, context)
-    return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in sources), shards)
+    return BackupPlan(tuple(copy_step(shard, loads, memory) for shard in sources), shards, down)
+
+
+def _shards(session: Session, transport: Transport) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
+    """See `Mode.serving_shards`. Shards may be down only if the request accepts a partial backup."""
+    shards, down = session.mode.serving_shards(transport)
+    if down and not session.request.partial:
+        text = f"the cluster is not healthy: {'; '.join(f'no primary in {name}' for name in down)}"
+        hint = (
+            f"shardwright deploy {ENVIRONMENT}  until the cluster is proved; or back up the other shards now: --partial"
+        )
+        raise PlanError("slots-unsettled", text, hint=hint)
+    return shards, down
 
 
 def preview_backup(session: Session) -> None:
     """Add the steps of a backup to the session's notes. For errors, see `plan_backup`."""
-    read_destination(session.environment.spec, session.request.copy_to, session.request.via)
+    _check_places(session)
     session.find_servers()
     with session.context() as context:
-        session.notes += map(str, plan_backup(session, context).steps)
+        plan = plan_backup(session, context)
+    session.notes += map(str, plan.steps)
+    session.notes += (f"leave out {name}, which is down: the backup is partial" for name in plan.down)
     session.pending = True
 
 
+def _check_places(session: Session) -> Destination | None:
+    """Refuse places that can't take the backup, as far as that is known. Return where its second copy goes."""
+    request = session.request
+    second = read_destination(session.environment.spec, request.copy_to, request.via)
+    if isinstance(request.to, Remote):
+        remote_store(request.to).require_usable()
+    return second
+
+
 def back_up(session: Session) -> None:
-    """Make the backup that the request asks for, and add to the session's notes where it is."""
-    folder, backup = save_set(session)
-    session.notes.append(f"backed up {backup}: {folder}")
+    """Make the backup that the request asks for, and add to the session's notes where it is.
 
-
-def save_set(session: Session) -> tuple[Path, BackupSet]:
-    """Save a backup set. If that fails, remove it; but after a full disk, keep the shards that are complete.
-
-    Returns:
-        The folder of the set, and its manifest.
+    Only the snapshots and the deletion of local sets need the lock: a slow copy must not block deploys.
 
     Raises:
         ShardwrightError: the cluster is not whole, a server refused, slots kept moving, or a file can't be written.
     """
-    spec, request = session.environment.spec, session.request
-    assert request.to is not None
-    cluster, second = spec.name, read_destination(spec, request.copy_to, request.via)
-    with undisturbed(session) as context:
-        plan = plan_backup(session, context)
-        resumed = interrupted_set(request.to, cluster) if request.resume else None
-        folder = resumed or create_set(request.to, f"{cluster}-{session.run_id}", shared=bool(request.group))
-        writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
+    place, second = session.request.to, _check_places(session)
+    assert place is not None
+    with ExitStack() as temporary:
+        with undisturbed(session) as context:
+            folder, backup = _save_set(session, context, place)
+            if isinstance(place, Remote):
+                temporary.callback(shutil.rmtree, folder, ignore_errors=True)
+            elif second is None:
+                _old_sets(session, place, backup).delete()
+        if isinstance(place, Remote):
+            _upload(session, folder, place)
+        if isinstance(place, Remote) or second is not None:
+            try:
+                _copy_and_delete(session, place, folder, backup, second)
+            except ShardwrightError as error:
+                error.context.setdefault("backup", f"complete, in {place / backup.name}")
+                raise
+    if backup.partial:
+        session.warn(f"this backup is partial: {lack_of(backup)}; no old backup is deleted for it [backup-partial]")
+    session.notes.append(f"backed up {backup}: {place / backup.name}")
+
+
+def _save_set(session: Session, context: RunContext, place: Place) -> tuple[Path, BackupSet]:
+    """Save a set in `place`, or in the temporary directory if that is remote. Return its folder and its manifest.
+
+    If that fails, remove the set; but after a full disk, keep the shards that are complete.
+    """
+    request, cluster = session.request, session.environment.spec.name
+    directory = place if isinstance(place, Path) else Path(tempfile.gettempdir())
+    plan = plan_backup(session, context)
+    resumed = interrupted_set(directory, cluster) if request.resume else None
+    folder = resumed or create_set(directory, f"{cluster}-{session.run_id}", shared=bool(request.group))
+    writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
+    try:
+        writer.check()
+        with local_engine(request.server) as program:
+            copier = ShardCopier(context, partial(connect, session), writer, program, session.warn)
+            backup = _copied(session, plan, copier)
+        writer = writer.renamed(backup.name)
+        writer.finish(backup)
+    except BaseException as error:
+        full = isinstance(error, ApplyError) and error.code == "backup-not-written"
+        resumable = isinstance(place, Path) and full and any(writer.folder.glob("*.rdb*"))
+        if not (resumed or resumable):
+            shutil.rmtree(writer.folder, ignore_errors=True)
+        if isinstance(error, ApplyError) and full and isinstance(place, Remote):
+            error.hint = "set TMPDIR to a directory with free space for the whole backup"
+        raise
+    return writer.folder, backup
+
+
+def _upload(session: Session, folder: Path, remote: Remote) -> None:
+    phase = f"upload to {remote}"
+    session.progress(ProgressEvent(Moment.STARTED, phase))
+    remote_store(remote).upload(folder)
+    session.progress(ProgressEvent(Moment.FINISHED, phase))
+
+
+def _old_sets(session: Session, place: Place, backup: BackupSet) -> OldSets:
+    old = OldSets(session, place, backup, session.request.keep)
+    old.warn_of_collapse()
+    return old
+
+
+def _copy_and_delete(
+    session: Session, place: Place, folder: Path, backup: BackupSet, second: Destination | None
+) -> None:
+    """Make the second copy. Only then delete old sets, in each place."""
+    request, old = session.request, _old_sets(session, place, backup)
+    if second is not None:
+        keep = Retention(old.keep, [listed.folder.name for listed in old.spared])
         try:
-            writer.check()
-            with local_engine(request.server) as program:
-                copier = ShardCopier(context, partial(connect, session), writer, program, session.warn)
-                backup = _copied(session, plan, copier)
-            writer.finish(backup)
-        except BaseException as error:
-            full = isinstance(error, ApplyError) and error.code == "backup-not-written"
-            if not (resumed or (full and any(folder.glob("*.rdb*")))):
-                shutil.rmtree(folder, ignore_errors=True)
+            with session.context() as context:
+                copy_backup(session.environment.spec, folder, backup, second, keep, context)
+        except ShardwrightError as error:
+            error.context["backup"] = f"complete, but only in {place / backup.name}"
             raise
-        spared = _sets_to_spare(session, folder, backup)
-        if second is None:
-            _keep_newest(folder, cluster, request.keep, spared, context)
-            return folder, backup
-    with session.context() as context:  # a slow copy must not block deploys
-        copy_backup(spec, folder, backup, second, Retention(request.keep, [old.name for old in spared]), context)
+    if isinstance(place, Remote):
+        old.delete()
+    elif old.keep is not None:
         try:
-            with session.locked():
-                _keep_newest(folder, cluster, request.keep, spared, context)
+            with session.locked():  # a backup that is still running looks like an interrupted one
+                OldSets(session, place, backup, old.keep).delete()
         except PlanError as error:
             session.warn(f"no old backup was deleted: {error.message}")
-    return folder, backup
-
-
-def _sets_to_spare(session: Session, folder: Path, newest: BackupSet) -> list[Path]:
-    """Return the last sets before a collapse of keys, and warn of them: once, or whenever `keep` would delete sets."""
-    rows = [(path, old) for path, old in list_sets(folder.parent) if old and old.cluster == newest.cluster]
-    earlier = [(path, old) for path, old in rows if path != folder]
-    precious = before_collapse([*(old for _, old in earlier), newest])
-    candidates = earlier if session.request.keep else earlier[-1:]
-    spared = [(path, old) for path, old in candidates if old in precious]
-    for path, old in spared:
-        found = collapse_finding(path, old, newest)
-        session.warn(f"{found.message} [{found.code}]\n  hint: {found.hint}")
-    return [path for path, _ in spared]
-
-
-def _keep_newest(folder: Path, cluster: str, keep: int | None, spared: Sequence[Path], context: RunContext) -> None:
-    """Delete old sets. The caller holds the lock, because a backup that is still running looks like an interrupted one."""
-    for old in delete_old_sets(folder, cluster, keep, spared) if keep is not None else ():
-        context.progress(ProgressEvent(Moment.FINISHED, f"delete {old}"))
+    if request.keep_copies:
+        copies = OldSets(session, read_remote(request.copy_to), backup, request.keep_copies)
+        copies.warn_of_collapse()
+        copies.delete()
 
 
 def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSet:
@@ -161,7 +227,7 @@ def _copied(session: Session, plan: BackupPlan, copier: ShardCopier) -> BackupSe
             snapshots = []
         after = _settled_shards(session, copier.context)
         if snapshots and _ownership(plan.shards) == _ownership(after):
-            return _described(session, after, snapshots, copier)
+            return _described(session, plan, snapshots, copier)
         if left:
             plan = plan_backup(session, copier.context)
     text = f"slots or primaries changed during the backup, {TRIES} times in a row"
@@ -192,7 +258,7 @@ def _settled_shards(session: Session, context: RunContext) -> tuple[ShardState, 
     limit = context.clock.now() + SETTLE_SECONDS
     while True:
         try:
-            return session.mode.settled_shards(context.transport)
+            return _shards(session, context.transport)[0]
         except PlanError:
             if context.clock.now() > limit:
                 raise
@@ -200,16 +266,17 @@ def _settled_shards(session: Session, context: RunContext) -> tuple[ShardState, 
 
 
 def _described(
-    session: Session, shards: Sequence[ShardState], snapshots: Sequence[ShardSnapshot], copier: ShardCopier
+    session: Session, plan: BackupPlan, snapshots: Sequence[ShardSnapshot], copier: ShardCopier
 ) -> BackupSet:
     """Add the users and `cluster.yml` to the set, and return its manifest."""
-    transport, writer, first = copier.context.transport, copier.writer, shards[0].primary
+    shards, transport, writer = plan.shards, copier.context.transport, copier.writer
+    first = shards[0].primary
     (listed,) = ask(transport, first, ("ACL", "LIST"))
     users = [text_of(line) for line in listed] if isinstance(listed, list) else []
     files = {USERS: "".join(f"{line}\n" for line in users).encode(), SPEC: session.environment.content}
     product, version = product_of(read_info(transport, first))
     return BackupSet(
-        name=writer.folder.name,
+        name=writer.folder.name.removesuffix(PARTIAL) + (PARTIAL if plan.down else ""),
         cluster=session.environment.spec.name,
         made=min(snapshot.made for snapshot in snapshots),
         product=product,
@@ -219,4 +286,5 @@ def _described(
         functions=hashes({n: code for shard in shards for n, code in read_functions(transport, shard.primary).items()}),
         users=tuple(line.split()[1] for line in users),
         files=dict(writer.add(name, data) for name, data in files.items()),
+        missing_shards=plan.down,
     )

@@ -23,6 +23,9 @@ from shardwright.server.commands import RESTORING
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import printable, text_of
 
+MARKER_SLOT_KEYS = 100_000
+"""How many keys of the marker's slot are searched: all of them, in a cluster of up to a billion keys."""
+
 
 @contextmanager
 def undisturbed(session: Session) -> Iterator[RunContext]:
@@ -70,6 +73,15 @@ def unfinished_restore(shards: Sequence[ShardState], transport: Transport) -> st
     """Return the name of the set whose restore has begun and not ended; empty if there is none."""
     (name,) = ask(transport, note_keeper(shards), ("GET", RESTORING))
     return printable(text_of(name)) if name else ""
+
+
+def has_restore_marker(shards: Sequence[ShardState], transport: Transport) -> bool:
+    """Return whether one of some shards notes an unfinished restore. Works while the cluster refuses to read keys."""
+    slot = slot_of(RESTORING.encode())
+    for keeper in (shard.primary for shard in shards if slot in shard.slots):
+        (keys,) = ask(transport, keeper, ("CLUSTER", "GETKEYSINSLOT", slot, MARKER_SLOT_KEYS))
+        return isinstance(keys, list) and RESTORING.encode() in keys
+    return False
 
 
 def finish_restore(begun: str) -> str:

@@ -16,15 +16,15 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
+from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.local_engine import local_engine, product_of_program
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
-from shardwright.app.restore.keys import key_copy, key_writers, load_functions, loaded, open_backup
+from shardwright.app.restore.keys import key_copy, key_writers, load_functions, loaded
 from shardwright.app.run import Outcome, run_stages
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask, read_functions
-from shardwright.backups.control.backup_directory import find_set, newer_torn_set
 from shardwright.backups.control.restore_keys import failed
 from shardwright.backups.control.restore_proof import (
     ServerWatch,
@@ -38,8 +38,8 @@ from shardwright.backups.control.snapshot_keys import Batch, read_batches
 from shardwright.backups.control.snapshot_server import SEAT, available_memory
 from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
 from shardwright.backups.restore_hazards import drill_hazards
-from shardwright.backups.retention import torn_finding
 from shardwright.model.backup import RestoredKeys, ShardSnapshot
+from shardwright.model.backup_place import Place
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_apply
 from shardwright.model.progress import Progress
@@ -70,19 +70,17 @@ persistence: {{aof: false, save: []}}
 """
 
 
-def drill_backup(environment: Environment, place: Path, request: Request, progress: Progress) -> Outcome:
+def drill_backup(environment: Environment, place: Place, request: Request, progress: Progress) -> Outcome:
     """Restore a backup into a throw-away cluster, verify that cluster, and write the run's record.
 
-    The servers of `environment` are not contacted. For `place`, see `find_set`.
+    The servers of `environment` are not contacted. For `place`, see `chosen_set`.
 
     Raises:
         ShardwrightError: there is no complete backup, or it can't be restored.
     """
-    with recorded_drill(environment.spec, place) as measured:
-        source = open_backup(find_set(place, environment.spec.name), request)
+    chosen = chosen_set(place, environment.spec.name, request, progress)
+    with recorded_drill(environment.spec, place) as measured, chosen as (source, passed_over):
         backup = source.backup
-        torn = newer_torn_set(place, source.folder, environment.spec.name)
-        passed_over = [torn_finding(torn, backup)] if torn else []
         with local_engine(request.server) as program, _throw_away_cluster(program, environment) as made:
 
             def restore_and_verify(session: Session) -> None:

@@ -1,4 +1,4 @@
-"""Reads what the directory of scheduled backups says about a recovery, and records drills there.
+"""Reads what the place of scheduled backups says about a recovery, and records drills there.
 
 A drill's result is stored with the backups, not only in the ledger: `verify` often runs with another reports directory.
 """
@@ -14,16 +14,19 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 
 from shardwright.backups import recovery
-from shardwright.backups.control.backup_directory import list_sets, writing
+from shardwright.backups.control.backup_directory import writing
+from shardwright.backups.control.remote_stores import remote_store
+from shardwright.backups.control.store import Store, newest_set, open_store
 from shardwright.backups.recovery import DrillRecord, RecoveryState
-from shardwright.errors import ApplyError, ObservationError, ShardwrightError
+from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet
+from shardwright.model.backup_place import Place, Remote
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.report.files import write_atomically
 from shardwright.spec.backup_schedule import BackupSchedule
@@ -36,26 +39,28 @@ SECONDS = 20.0
 def recovery_findings(cluster: str, schedule: BackupSchedule) -> tuple[Finding, ...]:
     """Return the findings of `verify` about backups and drills. A directory that can't be read is a warning."""
     try:
-        return recovery.findings(observe(cluster, Path(schedule.directory)), schedule, time.time())
-    except ObservationError as error:
+        return recovery.findings(observe(cluster, schedule.place), schedule, time.time())
+    except (ObservationError, PlanError) as error:
         hint = "make the first backup; or verify on a machine that has this directory, as the user who backs up"
         return (Finding(error.code, Severity.WARNING, cluster, f"backups were not checked: {error.message}", hint),)
 
 
-def observe(cluster: str, directory: Path, seconds: float = SECONDS) -> RecoveryState:
+def observe(cluster: str, directory: Place, seconds: float = SECONDS) -> RecoveryState:
     """Read the newest backup and the last drill of a cluster. Reads manifests, but no snapshots.
 
     Raises:
         ObservationError: ``backups-unreadable``, also if there is no answer within `seconds`.
+        PlanError: ``backup-program-missing``.
     """
     result: Future[RecoveryState] = Future()
 
     def read() -> None:
         try:
-            sets = [(_began(s), s.name) for _, s in list_sets(directory) if s is not None and s.cluster == cluster]
-            point, name = max(sets, default=(0, ""))
-            drill = _read_drill(cluster, directory)
-            if not drill.failure and _killed_drills(cluster, directory):
+            store = open_store(directory, seconds)
+            newest, _ = newest_set(store, cluster)
+            point, name = (_began(newest.backup), newest.backup.name) if newest and newest.backup else (0, "")
+            drill = _read_drill(cluster, store)
+            if not drill.failure and isinstance(directory, Path) and _killed_drills(cluster, directory):
                 drill = replace(drill, failure="it was killed, perhaps for lack of memory, or its machine went down")
             result.set_result(RecoveryState(cluster, name, point, drill))
         except Exception as error:  # raised again by the caller's thread
@@ -65,7 +70,10 @@ def observe(cluster: str, directory: Path, seconds: float = SECONDS) -> Recovery
     try:
         return result.result(seconds)
     except TimeoutError:
-        text, hint = f"{directory} gave no answer within {seconds:.0f} s", f"see its server: findmnt -T {directory}"
+        text = f"{directory} gave no answer within {seconds:.0f} s"
+        hint = (
+            f"see its server: findmnt -T {directory}" if isinstance(directory, Path) else "see whether its server runs"
+        )
         raise ObservationError("backups-unreadable", text, hint=hint) from None
 
 
@@ -75,15 +83,15 @@ def _began(backup: BackupSet) -> float:
     return datetime.fromisoformat(named[0] if named else backup.made).timestamp()
 
 
-def _read_drill(cluster: str, directory: Path) -> DrillRecord:
-    path = directory / f"{cluster}.drill.json"
+def _read_drill(cluster: str, store: Store) -> DrillRecord:
+    name = f"{cluster}.drill.json"
     try:
-        found = json.loads(path.read_text("utf-8"))
+        found = json.loads(store.read_record(name))
         return DrillRecord(float(found["ended"]), float(found["seconds"]), int(found["keys"]), str(found["failure"]))
     except FileNotFoundError:
         return DrillRecord()
     except (OSError, ValueError, TypeError, KeyError) as error:
-        return DrillRecord(failure=f"its record {path} can't be read ({error})")
+        return DrillRecord(failure=f"its record {name} can't be read ({error})")
 
 
 def _killed_drills(cluster: str, directory: Path) -> list[Path]:
@@ -128,19 +136,21 @@ class Measured:
 
 
 @contextmanager
-def recorded_drill(spec: ClusterSpec, place: Path) -> Iterator[Measured]:
-    """Record how the drill in this context ends, if `place` is the directory of the scheduled backups.
+def recorded_drill(spec: ClusterSpec, place: Place) -> Iterator[Measured]:
+    """Record how the drill in this context ends, if `place` is where the scheduled backups are.
+
+    Only a directory also shows that a drill was killed.
 
     Raises:
-        ApplyError: ``backup-not-written``.
+        ShardwrightError: ``backup-not-written``, or the errors of a `Store`.
     """
     measured = Measured()
-    if spec.backup is None or not place.is_dir() or place.resolve() != Path(spec.backup.directory).resolve():
+    if spec.backup is None or not _is_same(place, spec.backup.place):
         yield measured
         return
-    last = _read_drill(spec.name, place)
+    last = _read_drill(spec.name, open_store(place))
     try:
-        with _running(spec.name, place):
+        with _running(spec.name, place) if isinstance(place, Path) else nullcontext():
             yield measured
     except BaseException as error:
         why = f"{error.message} [{error.code}]" if isinstance(error, ShardwrightError) else f"it ended with {error!r}"
@@ -153,7 +163,17 @@ def recorded_drill(spec: ClusterSpec, place: Path) -> Iterator[Measured]:
     _write_drill(spec.name, place, replace(last, failure=faults[0]) if faults else good)
 
 
-def _write_drill(cluster: str, directory: Path, drill: DrillRecord) -> None:
+def _is_same(place: Place, scheduled: Place) -> bool:
+    if isinstance(place, Path) and isinstance(scheduled, Path):
+        return place.is_dir() and place.resolve() == scheduled.resolve()
+    return isinstance(place, Remote) and place / "." == scheduled / "."  # with a slash at the end, or without
+
+
+def _write_drill(cluster: str, place: Place, drill: DrillRecord) -> None:
     fields = {"ended": drill.ended, "seconds": drill.seconds, "keys": drill.keys, "failure": drill.failure}
-    with writing(directory):
-        write_atomically(directory / f"{cluster}.drill.json", json.dumps(fields) + "\n")
+    name, text = f"{cluster}.drill.json", json.dumps(fields) + "\n"
+    if isinstance(place, Remote):
+        remote_store(place).write_record(name, text.encode())
+        return
+    with writing(place):
+        write_atomically(place / name, text)

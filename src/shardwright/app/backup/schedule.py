@@ -64,7 +64,7 @@ def _jobs(environment: Environment, place: Path) -> Iterator[dict[str, object]]:
         calendar, cron = (text.format(minutes // 60 % 24, minutes % 60) for text in _TIMES[period])
         yield {
             "cluster": environment.spec.name,
-            "directory": schedule.directory,
+            "directory": schedule.directory if isinstance(schedule.place, Path) else "",
             "place": place,
             "job": job,
             "arguments": ["backup", verb, str(place)],
@@ -114,7 +114,7 @@ def metrics_text(environment: Environment) -> str:
         ShardwrightError: ``backup-not-scheduled``, ``backups-unreadable``.
     """
     schedule = schedule_of(environment)
-    return metrics(observe(environment.spec.name, Path(schedule.directory)), schedule)
+    return metrics(observe(environment.spec.name, schedule.place), schedule)
 
 
 def write_files(directory: Path, files: Mapping[str, str]) -> None:

@@ -14,9 +14,11 @@ from pathlib import Path, PurePosixPath
 from shardwright.app.hosts.hosts_over_ssh import open_connections
 from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import checksum
+from shardwright.backups.control.remote_stores import copy_commands, remote_store
 from shardwright.backups.manifest import MANIFEST, SIGNATURE
-from shardwright.errors import PlanError, ShardwrightError
+from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet
+from shardwright.model.backup_place import read_remote
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
@@ -32,7 +34,7 @@ class Destination:
     """Where a copy goes.
 
     Attributes:
-        place: see `programs.read_remote`; or a directory that `storage` declares for backups.
+        place: see `read_remote`; or a directory that `storage` declares for backups.
         host: the host that makes the copy; None: this machine.
         program: restic or rclone; empty for a directory.
     """
@@ -63,7 +65,7 @@ def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | N
     if not via:
         if not place:
             return None
-        programs.require(program := programs.read_remote(place)[0])
+        programs.require(program := read_remote(place).program)
         return Destination(place, None, program)
     hosts = {host.name: host for host in spec.hosts if spec.kubernetes is None}
     if via not in hosts:
@@ -74,7 +76,7 @@ def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | N
         hint = f"keep them in /etc/default/shardwright-backup-{spec.name} there, or in the configuration of rclone"
         raise PlanError("backup-remote-unknown", text, hint=hint)
     if not place.startswith("/"):
-        return Destination(place, hosts[via], programs.read_remote(place)[0])
+        return Destination(place, hosts[via], read_remote(place).program)
     if (path := str(PurePosixPath(place))) not in spec.backups:
         hint = f"add  storage: [{{use: backup, path: {path}}}]  to cluster.yml, and deploy"
         raise PlanError("backup-remote-unknown", f"{path} is not a directory for backups on the hosts", hint=hint)
@@ -90,15 +92,10 @@ def copy_backup(
         ShardwrightError: see `programs.run` and `send_set`.
     """
     context.progress(ProgressEvent(Moment.STARTED, str(to)))
-    try:
-        if to.host is None:
-            for words in programs.copy_commands(folder, to.place, MANIFEST):
-                programs.run(to.program, *words, size=backup.size)
-        else:
-            _through_host(spec, folder, backup, to, keep, context)
-    except ShardwrightError as error:
-        error.context["backup"] = f"complete, but only in {folder}"
-        raise
+    if to.host is None:
+        remote_store(read_remote(to.place)).upload(folder)
+    else:
+        _through_host(spec, folder, backup, to, keep, context)
     context.progress(ProgressEvent(Moment.FINISHED, str(to)))
 
 
@@ -109,8 +106,8 @@ def _through_host(
     sums = {shard.file: shard.sha256 for shard in backup.shards} | dict(backup.files)
     sums |= {name: checksum(folder / name) for name in (SIGNATURE, MANIFEST) if (folder / name).exists()}
     seconds = programs.limit(backup.size)
-    commands = programs.copy_commands(folder, to.place, MANIFEST) if to.program else ()
-    lines = (" ".join('"$set"' if isinstance(w, Path) else shlex.quote(w) for w in words) for words in commands)
+    commands = copy_commands(read_remote(to.place), PurePosixPath(), folder.name) if to.program else ()
+    lines = map(shlex.join, commands)
     variables = {
         "SW_CLUSTER": spec.name,
         "SW_NAME": folder.name,

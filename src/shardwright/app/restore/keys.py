@@ -25,7 +25,6 @@ from shardwright.app.backup.data_access import (
     unfinished_restore,
 )
 from shardwright.app.backup.local_engine import keep_local_engine
-from shardwright.app.request import Request
 from shardwright.app.restore.preflight import require_running_fit
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
@@ -37,7 +36,7 @@ from shardwright.backups.control.restore_proof import (
     missing_keys,
     require_none,
 )
-from shardwright.backups.control.set_reader import SetReader, open_set
+from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import read_batches, read_keys
 from shardwright.backups.control.snapshot_server import SEAT, SLOWEST, available_memory, loaded_snapshot
 from shardwright.backups.control.snapshot_trial import engine_older
@@ -80,11 +79,6 @@ class RestorePlan:
         names = tuple(sorted(self.backup.functions))
         functions = (LoadFunctions(shard.primary, names) for shard in self.targets if names)
         return (*map(_step, self.backup.shards), *functions, *self.saves)
-
-
-def open_backup(folder: Path, request: Request) -> SetReader:
-    """Check the set in `folder` with the keys and consents of a run. For errors, see `open_set`."""
-    return open_set(folder, request.identity, request.signers, request.allow)
 
 
 def plan_restore(session: Session, backup: BackupSet, transport: Transport, *, closed: bool = False) -> RestorePlan:
@@ -201,7 +195,7 @@ def _checked_shards(
 def omissions(source: SetReader, spec: ClusterSpec) -> Iterator[Finding]:
     """Yield a warning for each part of a set that a restore leaves out."""
     for text in source.skipped:
-        yield Finding("not-restored", Severity.WARNING, spec.name, f"left out because it is damaged: {text}")
+        yield Finding("not-restored", Severity.WARNING, spec.name, text)
     if users := sorted({*source.backup.users} - {DEFAULT, *(user.name for user in spec.security.users)}):
         text = f"the backup has users that cluster.yml does not name: {', '.join(users)}"
         yield Finding("not-restored", Severity.WARNING, spec.name, text, "add them to users there, and deploy")

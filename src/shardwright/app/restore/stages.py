@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from shardwright.app import deploy
+from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.data_access import unfinished_restore
 from shardwright.app.request import Into, Request
 from shardwright.app.restore import keys, lost_shards, rebuild
@@ -12,9 +13,7 @@ from shardwright.app.restore.planned_servers import planned_targets
 from shardwright.app.restore.preflight import require_format
 from shardwright.app.restore.unfinished import closed
 from shardwright.app.session import Session, Stage
-from shardwright.backups.control.backup_directory import find_set, newer_torn_set
 from shardwright.backups.control.set_reader import SetReader
-from shardwright.backups.retention import torn_finding
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard
@@ -52,10 +51,9 @@ def _backup(session: Session) -> SetReader:
     """Choose the backup, and check its files."""
     place = session.request.from_backup
     assert place is not None
-    cluster = session.environment.spec.name
-    source = keys.open_backup(find_set(place, cluster), session.request)
-    if torn := newer_torn_set(place, source.folder, cluster):
-        finding = torn_finding(torn, source.backup)
+    chosen = chosen_set(place, session.environment.spec.name, session.request, session.progress)
+    source, passed_over = session.resources.enter_context(chosen)
+    for finding in passed_over:
         session.warn(f"{finding.message} [{finding.code}]")
     return source
 

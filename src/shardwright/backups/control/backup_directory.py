@@ -5,19 +5,16 @@ from __future__ import annotations
 import glob
 import hashlib
 import os
-import re
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO
 
-from shardwright.backups.manifest import ENCRYPTED, MANIFEST, SIGNATURE, SPEC, USERS, from_json
+from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set, is_torn
+from shardwright.backups.retention import ListedSet
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.backup import BackupSet
-
-_RUN_ID = re.compile(r"-\d{8}T\d{6}Z-[0-9a-f]{4}$")
-"""The suffix of each set's name."""
-_FILES = (f".{MANIFEST}", SIGNATURE, ".*.done", *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)))
+from shardwright.model.backup_place import Place, cluster_of
 
 
 def create_set(directory: Path, name: str, *, shared: bool = False) -> Path:
@@ -64,8 +61,8 @@ def sync(path: Path) -> None:
         os.close(opened)
 
 
-def read_set(folder: Path) -> BackupSet:
-    """Read the manifest of the set in `folder`.
+def read_set(folder: Path, origin: Place | None = None) -> BackupSet:
+    """Read the manifest of the set in `folder`. `origin`: the remote set that it is a copy of.
 
     Raises:
         PlanError: ``backup-incomplete``: there is no manifest, or it can't be read.
@@ -74,8 +71,8 @@ def read_set(folder: Path) -> BackupSet:
         return from_json((folder / MANIFEST).read_text("utf-8"))
     except (OSError, ValueError) as error:
         why = f"no {MANIFEST}" if isinstance(error, FileNotFoundError) else f"{MANIFEST}: {error}"
-        hint = f"choose a complete one: shardwright backup list {_with_sets(folder)}"
-        raise PlanError("backup-incomplete", f"{folder} is no complete backup ({why})", hint=hint) from error
+        hint = f"choose a complete one: shardwright backup list {origin.parent if origin else _with_sets(folder)}"
+        raise PlanError("backup-incomplete", f"{origin or folder} is no complete backup ({why})", hint=hint) from error
 
 
 def _with_sets(folder: Path) -> Path:
@@ -89,12 +86,12 @@ def delete_set(folder: Path) -> None:
     Raises:
         ApplyError: ``backup-not-deleted``: the folder is not a backup, has other files, or is not yours.
     """
-    if not _RUN_ID.search(folder.name):
+    if not cluster_of(folder.name):
         _require_set(folder)
     try:
         (folder / MANIFEST).unlink(missing_ok=True)
         sync(folder)
-        for file in [file for pattern in _FILES for file in folder.glob(pattern)]:
+        for file in [file for file in folder.iterdir() if is_file_of_set(file.name)]:
             file.unlink(missing_ok=True)
         folder.rmdir()
     except OSError as error:
@@ -112,108 +109,58 @@ def _require_set(folder: Path) -> None:
         raise ApplyError("backup-not-deleted", text, hint=hint) from error
 
 
-def delete_old_sets(newest: Path, cluster: str, keep: int, spared: Collection[Path] = ()) -> tuple[Path, ...]:
-    """Delete all but the newest `keep` sets of `cluster`, and all interrupted ones. No other backup of it may run.
+class DirectoryStore:
+    """The sets in a directory of this machine: see `store.Store`."""
 
-    Args:
-        newest: the folder of a good set, which stays.
-        cluster: the cluster's name.
-        keep: how many sets stay; at least 1.
-        spared: folders that stay, however old they are.
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
 
-    Returns:
-        The folders that were deleted.
+    def is_set(self) -> bool:
+        """See `Store.is_set`."""
+        return os.path.exists(self._directory / MANIFEST)
 
-    Raises:
-        ApplyError: ``backup-not-deleted``.
-    """
-    others = [row for row in list_sets(newest.parent) if row[0] != newest]
-    complete = [folder for folder, backup in others if backup is not None and backup.cluster == cluster]
-    interrupted = [folder for folder, backup in others if backup is None and _RUN_ID.sub("", folder.name) == cluster]
-    with writing(newest.parent):  # a set with a manifest may be good, even if this run can't read it
-        interrupted = [folder for folder in interrupted if MANIFEST not in os.listdir(folder)]
-    old = (*interrupted, *(folder for folder in complete[: max(0, len(complete) + 1 - keep)] if folder not in spared))
-    for folder in old:
-        delete_set(folder)
-    return old
+    def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:  # noqa: ARG002
+        """See `Store.newest_first`. Folders that can't be restored come first."""
+        try:
+            found = [_listed(entry) for entry in self._directory.iterdir() if entry.is_dir()]
+        except OSError as error:
+            text = f"{self._directory} can't be read: {error.strerror}"
+            hint = "give the directory that you named with --to"
+            raise ObservationError("backups-unreadable", text, hint=hint) from error
+        found.sort(key=lambda one: (one.backup is None, one.backup.made if one.backup else "", one.folder.name))
+        return reversed(found)
 
+    @contextmanager
+    def fetched(self, name: str) -> Iterator[Path]:
+        """See `Store.fetched`."""
+        yield self._directory / name
 
-def require_newer_set(folder: Path) -> None:
-    """Refuse to delete the newest good set of a cluster.
+    def read_record(self, name: str) -> bytes:
+        """See `Store.read_record`."""
+        return (self._directory / name).read_bytes()
 
-    Raises:
-        PlanError: ``backup-newest``.
-    """
-    rows = list_sets(folder.parent)
-    backup = next((backup for other, backup in rows if other == folder), None)
-    if backup is None:
-        return
-    for other, newer in reversed(rows):
-        if other == folder:
-            text = f"{backup.cluster} has no newer good backup than {folder}"
-            raise PlanError("backup-newest", text, hint=f"back up again first; or delete it yourself: rm -r {folder}")
-        if newer is not None and newer.cluster == backup.cluster and not damage(other, newer):
-            return
+    def delete(self, names: Sequence[str]) -> None:
+        """See `Store.delete`."""
+        for name in names:
+            delete_set(self._directory / name)
 
 
-def find_set(place: Path, cluster: str) -> Path:
-    """Return the folder of a set: `place` itself, or else the newest complete set of `cluster` below it.
-
-    Raises:
-        ObservationError: ``backups-unreadable``.
-        PlanError: ``backup-incomplete``: there is none.
-    """
-    if (place / MANIFEST).exists():
-        return place
-    found = [folder for folder, backup in list_sets(place) if backup is not None and backup.cluster == cluster]
-    if not found:
-        hint = f"see what is there: shardwright backup list {place}"
-        raise PlanError("backup-incomplete", f"{place} holds no complete backup of {cluster}", hint=hint)
-    return found[-1]
-
-
-def newer_torn_set(place: Path, chosen: Path, cluster: str) -> Path | None:
-    """Return the newest set that `find_set` has passed over for `chosen`. One without a manifest may still be running."""
-    if place == chosen:
-        return None
-    unusable = [folder for folder, backup in list_sets(place) if backup is None and os.path.exists(folder / MANIFEST)]
-    return max((f for f in unusable if _RUN_ID.sub("", f.name) == cluster and f.name > chosen.name), default=None)
-
-
-def list_sets(directory: Path) -> list[tuple[Path, BackupSet | None]]:
-    """Return the folders below `directory`, the oldest set first; with None for a folder that has no complete set.
-
-    Raises:
-        ObservationError: ``backups-unreadable``.
-    """
-    found: list[tuple[Path, BackupSet | None]] = []
+def _listed(folder: Path) -> ListedSet:
     try:
-        for folder in sorted(entry for entry in directory.iterdir() if entry.is_dir()):
-            try:
-                backup = read_set(folder)
-                found.append((folder, None if is_torn(folder, backup) else backup))
-            except PlanError:
-                found.append((folder, None))
-    except OSError as error:
-        text = f"{directory} can't be read: {error.strerror}"
-        hint = "give the directory that you named with --to"
-        raise ObservationError("backups-unreadable", text, hint=hint) from error
-    return sorted(found, key=lambda row: row[1].made if row[1] else "")
+        backup = read_set(folder)
+    except PlanError as error:  # a manifest that this user can't read is still a manifest
+        return ListedSet(folder, None, has_manifest=not isinstance(error.__cause__, FileNotFoundError))
+    sizes = {}
+    for file in (*(shard.file for shard in backup.shards), *backup.files):
+        with suppress(OSError):
+            sizes[file] = (folder / file).stat().st_size
+    return ListedSet(folder, None if is_torn(backup, sizes) else backup)
 
 
 def interrupted_set(directory: Path, cluster: str) -> Path | None:
     """Return the folder of the last set of `cluster`, if that has no manifest."""
-    found = [folder for folder in directory.glob(f"{cluster}-*") if _RUN_ID.sub("", folder.name) == cluster]
+    found = [folder for folder in directory.glob(f"{cluster}-*") if cluster_of(folder.name) == cluster]
     return max(found) if found and not (max(found) / MANIFEST).exists() else None
-
-
-def is_torn(folder: Path, backup: BackupSet) -> bool:
-    """Return whether a file of the set is missing, or a snapshot has the wrong size. Reads no file."""
-    try:
-        cut = any((folder / shard.file).stat().st_size != shard.size for shard in backup.shards)
-    except OSError:
-        return True
-    return cut or not all((folder / file).exists() for file in backup.files)
 
 
 def checksum(path: Path) -> str:

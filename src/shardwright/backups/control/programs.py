@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 
@@ -59,38 +59,28 @@ def verify(data: bytes, signature: Path, signers: Path) -> None:
     run("ssh-keygen", "-Y", "verify", "-n", NAMESPACE, "-I", name, *files, given=data)
 
 
-def read_remote(remote: str) -> tuple[str, str]:
-    """Split ``restic:REPOSITORY`` or ``rclone:REMOTE:PATH`` into program and place.
-
-    Raises:
-        PlanError: ``backup-remote-unknown``.
-    """
-    program, _, place = remote.partition(":")
-    if program not in ("restic", "rclone") or (program == "rclone" and not place):
-        text = f"the copy destination begins with {program!r}, wanted restic:REPOSITORY or rclone:REMOTE:PATH"
-        hint = (
-            "for example: --copy-to rclone:vault:redis  or, for a directory of a host: --copy-to /srv/backup --via HOST"
-        )
-        raise PlanError("backup-remote-unknown", text, hint=hint)
-    return program, place
-
-
-def copy_commands(folder: Path, remote: str, last: str) -> tuple[tuple[str | Path, ...], ...]:
-    """Return the arguments of each call that copies a set to a place of `read_remote`. The file `last` arrives last."""
-    program, place = read_remote(remote)
-    if program == "restic":
-        return ((*((f"--repo={place}",) if place else ()), "backup", "--quiet", folder),)
-    target = place + folder.name if place.endswith((":", "/")) else f"{place}/{folder.name}"
-    return tuple(("copy", option, f"/{last}", "--", folder, target) for option in ("--exclude", "--include"))
-
-
 def limit(size: int) -> float:
     """Return the seconds that a program may take for `size` bytes."""
     return SECONDS + size / SLOWEST
 
 
-def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> bytes:
-    """Run a program that works on `size` bytes, with `given` as its input. Return its output.
+def run(
+    program: str,
+    *words: str | Path,
+    given: bytes = b"",
+    size: int = 0,
+    seconds: float = 0,
+    hidden: Mapping[str, str] | None = None,
+) -> bytes:
+    """Run a program, and return its output.
+
+    Args:
+        program: its name.
+        words: its arguments.
+        given: its input.
+        size: the bytes that it works on, which its time limit depends on.
+        seconds: another time limit.
+        hidden: texts that an error must not quote, each with its replacement.
 
     Raises:
         PlanError: ``backup-program-missing``.
@@ -99,13 +89,16 @@ def run(program: str, *words: str | Path, given: bytes = b"", size: int = 0) -> 
     require(program)
     line = [program, *(str(word.absolute()) if isinstance(word, Path) else word for word in words)]
     try:
-        done = subprocess.run(line, input=given, capture_output=True, timeout=limit(size), check=False)
+        done = subprocess.run(line, input=given, capture_output=True, timeout=seconds or limit(size), check=False)
     except subprocess.TimeoutExpired as error:
         said = f"it did not finish within {error.timeout:,.0f} s"
     else:
         if not done.returncode:
             return done.stdout
-        said = _last_lines(done.stderr or done.stdout)
+        output = done.stderr or done.stdout
+        for secret, mask in (hidden or {}).items():
+            output = output.replace(secret.encode(), mask.encode())
+        said = _last_lines(output)
     raise _failed(program, said)
 
 

@@ -14,6 +14,7 @@ from shardwright.backups.control.backup_directory import damage, read_set
 from shardwright.backups.manifest import ENCRYPTED, MANIFEST, SIGNATURE, from_json
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.model.backup_place import Place
 
 CONSENT = "skips-damaged-shards"
 
@@ -23,13 +24,15 @@ class SetReader:
     """A set that was checked.
 
     Attributes:
-        folder: its folder.
+        folder: where it is, for messages.
+        files: the folder of its files on this machine.
         backup: its manifest, without the shards that are damaged.
-        skipped: what is wrong with each damaged file.
+        skipped: why each part that a restore leaves out is missing.
         identity: the private key that decrypts it.
     """
 
-    folder: Path
+    folder: Place
+    files: Path
     backup: BackupSet
     skipped: tuple[str, ...]
     identity: Path | None
@@ -42,11 +45,11 @@ class SetReader:
             ShardwrightError: ``backup-encrypted``: there is no key; or see `programs.run`.
         """
         if not file.endswith(ENCRYPTED):
-            yield self.folder / file
+            yield self.files / file
             return
         with TemporaryDirectory(prefix="shardwright-") as directory:
             target = Path(directory) / file.removesuffix(ENCRYPTED)
-            programs.decrypt(self.folder / file, target, self._key())
+            programs.decrypt(self.files / file, target, self._key())
             yield target
 
     def parts(self, snapshot: ShardSnapshot) -> Generator[bytes, None, None]:
@@ -55,7 +58,7 @@ class SetReader:
         Raises:
             ShardwrightError: ``backup-damaged``: it has changed since `open_set`; or see `plain`.
         """
-        file, digest = self.folder / snapshot.file, hashlib.sha256()
+        file, digest = self.files / snapshot.file, hashlib.sha256()
         if snapshot.file.endswith(ENCRYPTED):
             yield from programs.decrypted(file, self._key())
             return
@@ -88,11 +91,14 @@ class SetReader:
         return shards[name]
 
 
-def open_set(folder: Path, identity: Path | None, signers: Path | None, allowed: Collection[str] = ()) -> SetReader:
+def open_set(
+    folder: Place, files: Path, identity: Path | None, signers: Path | None, allowed: Collection[str] = ()
+) -> SetReader:
     """Check a set.
 
     Args:
-        folder: the folder of the set.
+        folder: where the set is.
+        files: the same folder, or its copy on this machine.
         identity: the private key, if the set is encrypted.
         signers: see `programs.verify`; None: the set needs no signature.
         allowed: names of allowed hazards.
@@ -100,30 +106,31 @@ def open_set(folder: Path, identity: Path | None, signers: Path | None, allowed:
     Raises:
         ShardwrightError: ``backup-incomplete``, ``backup-unsigned``, ``backup-damaged``; or see `SetReader.plain`.
     """
-    backup = read_set(folder)
+    backup = read_set(files, None if folder == files else folder)
     if signers is not None:
-        backup = _signed(folder, signers)
-    faults = damage(folder, backup)
+        backup = _signed(folder, files, signers)
+    faults = damage(files, backup)
     whole = tuple(shard for shard in backup.shards if shard.file not in faults)
     if faults and not (whole and CONSENT in allowed):
         rest = "  or restore the other shards: --data allow=skips-damaged-shards" if whole else ""
         raise _damaged(folder, "; ".join(faults.values()), rest)
-    reader = SetReader(folder, replace(backup, shards=whole), tuple(faults.values()), identity)
+    skipped = tuple(f"left out because it is damaged: {fault}" for fault in faults.values())
+    reader = SetReader(folder, files, replace(backup, shards=whole), skipped, identity)
     for file in backup.files.keys() - faults.keys():
         with reader.plain(file):  # test the key on small files first
             pass
     return reader
 
 
-def _damaged(folder: Path, found: str, more: str = "") -> PlanError:
+def _damaged(folder: Place, found: str, more: str = "") -> PlanError:
     hint = f"use another backup: shardwright backup list {folder.parent}{more}"
     return PlanError("backup-damaged", f"{folder} is damaged: {found}", hint=hint)
 
 
-def _signed(folder: Path, signers: Path) -> BackupSet:
-    text = (folder / MANIFEST).read_bytes()
+def _signed(folder: Place, files: Path, signers: Path) -> BackupSet:
+    text = (files / MANIFEST).read_bytes()
     try:
-        programs.verify(text, folder / SIGNATURE, signers)
+        programs.verify(text, files / SIGNATURE, signers)
     except ApplyError as error:
         hint = f"find out who changed it, and use another backup: shardwright backup list {folder.parent}"
         found = f"{folder} has no valid signature from a key in {signers}: {error.message}"

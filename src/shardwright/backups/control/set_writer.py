@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -88,6 +88,13 @@ class SetWriter:
             return None
         return shard if fits else None
 
+    def renamed(self, name: str) -> SetWriter:
+        """Give the unfinished set another name, and return its writer."""
+        if name == self.folder.name:
+            return self
+        with writing(self.folder):
+            return replace(self, folder=self.folder.rename(self.folder.with_name(name)))
+
     def finish(self, backup: BackupSet) -> None:
         """Complete the set with its manifest, durably and in one step. From now on, the set is listed."""
         text, part = to_json(backup).encode(), self.folder / f".{MANIFEST}"
@@ -98,11 +105,14 @@ class SetWriter:
             _put(part, text)
             for note in self.folder.glob(".*.done"):
                 note.unlink()
+            for shard in backup.missing_shards:  # it went down after an earlier try had copied it
+                self.path(f"{shard}.rdb").unlink(missing_ok=True)
             for path in (*self.folder.iterdir(), self.folder) if self.group else ():
                 self._share(path, 0o750 if path == self.folder else 0o640)
             part.rename(self.folder / MANIFEST)
             sync(self.folder)
-            sync(self.folder.parent)
+            with suppress(PermissionError):  # a directory that takes files, but does not show them
+                sync(self.folder.parent)
 
     def _basis(self, ownership: str) -> str:
         return f"{ownership} {checksum(self.recipients) if self.recipients else ''}"

@@ -1,4 +1,4 @@
-"""`shardwright backup | restore`: backups of a cluster's data in a directory on this machine."""
+"""`shardwright backup | restore`: backups of a cluster's data, in a directory on this machine, or with restic or rclone."""
 
 from __future__ import annotations
 
@@ -12,16 +12,33 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from shardwright.app.request import NAMES, Into, parse_request
+from shardwright.errors import PlanError
 from shardwright.frontends.cli.backup_schedule import Scheduled, metrics, schedule
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 from shardwright.frontends.cli.requests import data_flag, dry_flag, flags, given_options, json_flag, run_here, show
+from shardwright.model.backup_place import Place, is_remote, read_remote
 from shardwright.model.option_words import for_apply
 from shardwright.model.run import Command
 
 if TYPE_CHECKING:
+    from shardwright.backups.retention import ListedSet
     from shardwright.model.progress import Progress
 
-FOLDER = click.Path(file_okay=False, path_type=Path)
+
+class _Place(click.Path):
+    """A directory, or a `Remote`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Keeps the address of a remote as it was typed."""
+        if not (isinstance(value, str) and is_remote(value)):
+            return super().convert(value, param, ctx)
+        try:
+            return read_remote(value)
+        except PlanError as error:
+            self.fail(error.message, param, ctx)
+
+
+FOLDER = _Place(file_okay=False, readable=False, path_type=Path)
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 _identity_option = click.option("--identity", type=FILE, help="Private key that decrypts the backup.")
 _signers_option = click.option("--signers", type=FILE, help="Refuse a backup that none of these ssh keys has signed.")
@@ -61,7 +78,11 @@ def backup() -> None:
 
 @backup.command("create", cls=Scheduled)
 @environment_argument
-@click.option("--to", type=FOLDER, help="Directory of the backups. Default: backup.to in cluster.yml.")
+@click.option(
+    "--to",
+    type=FOLDER,
+    help="Directory of the backups, restic:REPOSITORY or rclone:REMOTE:PATH. Default: backup.to in cluster.yml.",
+)
 @dry_flag
 @flags(Command.BACKUP, without=("to", "reports"))
 @exits_with_code
@@ -76,28 +97,41 @@ def create(environment: str, dry: bool, **options: Any) -> None:
 @click.argument("directory", type=FOLDER)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @exits_with_code
-def list_backups(directory: Path, as_json: bool) -> None:
-    """List the backups in DIRECTORY, the newest last."""
-    from shardwright.backups.control.backup_directory import list_sets
-    from shardwright.model.wording import count, size
+def list_backups(directory: Place, as_json: bool) -> None:
+    """List the backups in DIRECTORY, restic:REPOSITORY or rclone:REMOTE:PATH, the newest last."""
+    from shardwright.backups.control.store import open_store
 
-    found = list_sets(directory)
+    found = [*open_store(directory).newest_first()][::-1]
+    found.sort(key=lambda listed: listed.backup is not None)
     if as_json:
-        rows = [
-            {"path": str(path), "complete": True, "made": s.made, "cluster": s.cluster, "keys": s.keys, "bytes": s.size}
-            if s
-            else {"path": str(path), "complete": False}
-            for path, s in found
-        ]
-        click.echo(json.dumps({"backups": rows}, indent=2))
+        click.echo(json.dumps({"backups": [_fields(listed) for listed in found]}, indent=2))
         return
     if not found:
         click.echo(
             f"{directory} has no backups; make one: shardwright backup create ENVIRONMENT --to {directory}", err=True
         )
-    for path, s in found:
-        told = f"{s.made}  {count(s.keys, 'key')}, {size(s.size)}" if s else "incomplete: it can't be restored"
-        click.echo(f"{path}  {told}")
+    for listed in found:
+        click.echo(f"{listed.folder}  {_summary(listed)}")
+
+
+def _fields(listed: ListedSet) -> dict[str, object]:
+    """A row of JSON. A partial backup is not complete, so that no script takes it for the newest one."""
+    path, backup = str(listed.folder), listed.backup
+    if backup is None:
+        return {"path": path, "complete": False}
+    lack = {"partial": True, "missing_shards": backup.missing_shards} if backup.partial else {}
+    contents = {"made": backup.made, "cluster": backup.cluster, "keys": backup.keys, "bytes": backup.size}
+    return {"path": path, "complete": not backup.partial, **contents, **lack}
+
+
+def _summary(listed: ListedSet) -> str:
+    from shardwright.backups.retention import lack_of
+    from shardwright.model.wording import count, size
+
+    if (backup := listed.backup) is None:
+        return "incomplete: it can't be restored"
+    text = f"{backup.made}  {count(backup.keys, 'key')}, {size(backup.size)}"
+    return f"{text}  partial: {lack_of(backup)}" if backup.partial else text
 
 
 @backup.command("check")
@@ -106,17 +140,18 @@ def list_backups(directory: Path, as_json: bool) -> None:
 @_identity_option
 @_signers_option
 @exits_with_code
-def check(folder: Path, server: Path | None, identity: Path | None, signers: Path | None) -> None:
+def check(folder: Place, server: Path | None, identity: Path | None, signers: Path | None) -> None:
     """Load the backup in FOLDER into a throw-away server on this machine, and count its keys."""
     from shardwright.app.backup.check import check_backup
-    from shardwright.backups.control.set_reader import open_set
+    from shardwright.app.backup.chosen_set import named_set
+    from shardwright.backups.retention import lack_of
     from shardwright.model.wording import count
 
-    source = open_set(folder, identity, signers)
-    with _progress() as progress:
+    with _progress() as progress, named_set(folder, identity, signers, progress) as source:
         check_backup(source, progress, server)
     made = source.backup
-    click.echo(f"good: {count(len(made.shards), 'shard')}, {count(made.keys, 'key')}, made {made.made}")
+    text = f"{count(len(made.shards), 'shard')}, {count(made.keys, 'key')}, made {made.made}"
+    click.echo(f"partial: {text}; {lack_of(made)}" if made.partial else f"good: {text}")
 
 
 @backup.command("drill", cls=Scheduled)
@@ -127,7 +162,7 @@ def check(folder: Path, server: Path | None, identity: Path | None, signers: Pat
 @json_flag
 @flags(Command.BACKUP_DRILL)
 @exits_with_code
-def drill(environment: str, place: Path, as_json: bool, **options: Any) -> None:
+def drill(environment: str, place: Place, as_json: bool, **options: Any) -> None:
     """Restore the newest backup into a throw-away cluster on this machine, and verify it."""
     from shardwright.app.backup.drill import drill_backup
 
@@ -139,14 +174,13 @@ def drill(environment: str, place: Path, as_json: bool, **options: Any) -> None:
 
 
 @backup.command("delete")
-@click.argument("folder", metavar="FOLDER", type=click.Path(file_okay=False, path_type=Path, resolve_path=True))
+@click.argument("folder", metavar="FOLDER", type=_Place(file_okay=False, path_type=Path, resolve_path=True))
 @exits_with_code
-def delete(folder: Path) -> None:
+def delete(folder: Place) -> None:
     """Delete the backup in FOLDER, but never the newest good one of a cluster. No backup may be running there."""
-    from shardwright.backups.control.backup_directory import delete_set, require_newer_set
+    from shardwright.backups.control.store import delete_backup
 
-    require_newer_set(folder)
-    delete_set(folder)
+    delete_backup(folder)
     click.echo(f"deleted {folder}")
 
 
@@ -159,7 +193,7 @@ def delete(folder: Path) -> None:
     metavar="DIR",
     type=FOLDER,
     required=True,
-    help="Directory of backups, or one backup.",
+    help="Directory of backups, restic:REPOSITORY or rclone:REMOTE:PATH; or one backup in them.",
 )
 @flags(Command.RESTORE, without=("from_backup", "plan"))
 @data_flag

@@ -191,6 +191,8 @@ def backup(
     group: str | None = None,
     copy_to: str | None = None,
     via: str | None = None,
+    keep_copies: int | None = None,
+    partial: bool | None = None,
     bandwidth: str | None = None,
     server: PathLike | None = None,
     reports: PathLike | None = None,
@@ -283,10 +285,10 @@ def _refuse_shared_backup(known: _Calls, state: State, request: Request, cluster
     place = request.from_backup
     if place is None or "from_backup" not in state.inventory.override_data:
         return
-    from shardwright.backups.manifest import MANIFEST  # only restores need its imports
+    from shardwright.backups.control.store import open_store  # only restores need its imports
 
     others = {call.environment.spec.name for call in known.calls.values() if call.request.from_backup == place}
-    if others - {cluster_name} and (place / MANIFEST).exists():
+    if others - {cluster_name} and open_store(place).is_set():
         names = " and ".join(sorted({*others, cluster_name}))
         text = f"from_backup is one backup, {place}, but it would be restored into {names}"
         hint = "name the directory above it, where each cluster finds its own; or give from_backup to one call"

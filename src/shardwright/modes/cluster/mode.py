@@ -132,6 +132,13 @@ class ClusterMode:
 
         return settled_shards(*read_fitted_state(self.topology, transport))
 
+    def serving_shards(self, transport: Transport) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
+        """See `Mode.serving_shards`."""
+        from shardwright.modes.cluster.control.observe import read_fitted_state
+        from shardwright.modes.cluster.settled_shards import serving_shards
+
+        return serving_shards(*read_fitted_state(self.topology, transport))
+
     def hand_over(self, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
         """See `Mode.hand_over`."""
         from shardwright.modes.cluster.control.hand_over import hand_over

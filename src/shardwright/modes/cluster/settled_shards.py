@@ -5,6 +5,7 @@ from __future__ import annotations
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.shard_state import ShardState
+from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.modes.cluster.shard_copies import live_copies, primary_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -12,13 +13,8 @@ from shardwright.modes.cluster.topology import Topology
 
 def settled_shards(topology: Topology, state: ClusterState) -> tuple[ShardState, ...]:
     """See `Mode.settled_shards`. `topology` must be fitted to the state."""
-    found, faults = [], []
-    for shard, live in zip(topology.shards, live_copies(topology, state), strict=True):
-        if (primary := primary_of(shard, state)) is None:
-            faults.append(f"no primary in {shard.name}")
-            continue
-        replicas = sorted((s for s in live if s != primary.seat), key=lambda seat: -state.nodes[seat].view.offset)
-        found.append(ShardState(shard.name, primary.slots, primary.view.myself.epoch, primary.seat, tuple(replicas)))
+    found, down = _shards(topology, state)
+    faults = [f"no primary in {name}" for name in down]
     if missing := state.uncovered:
         faults.append(f"{len(missing):,} slots have no owner")
     if state.open_slots:
@@ -33,4 +29,35 @@ def settled_shards(topology: Topology, state: ClusterState) -> tuple[ShardState,
     if faults:
         hint = f"shardwright deploy {ENVIRONMENT}  until the cluster is proved"
         raise PlanError("slots-unsettled", f"the cluster is not healthy: {'; '.join(faults)}", hint=hint)
-    return tuple(found)
+    return found
+
+
+def serving_shards(topology: Topology, state: ClusterState) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
+    """See `Mode.serving_shards`. `topology` must be fitted to the state.
+
+    Servers of a shard that is down may have come back empty, and know nobody. So only the primaries must be one
+    cluster, and no other server may own their slots, or the slots that they lack.
+    """
+    found, down = _shards(topology, state)
+    primaries, slots = {shard.primary for shard in found}, SlotSet()
+    for shard in found:
+        slots |= shard.slots
+    lacks_shards = bool(found and down) and slots != ALL_SLOTS
+    one_cluster = any(primaries <= group for group in state.groups)
+    other_owners = any(node.slots for seat, node in state.nodes.items() if seat not in primaries)
+    replaced = any(stranger.slots & slots for stranger in state.strangers)
+    if lacks_shards and one_cluster and not (other_owners or replaced or state.disputes or state.open_slots):
+        return found, down
+    return settled_shards(topology, state), ()
+
+
+def _shards(topology: Topology, state: ClusterState) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
+    """The shards with a primary, and the names of the others."""
+    found, down = [], []
+    for shard, live in zip(topology.shards, live_copies(topology, state), strict=True):
+        if (primary := primary_of(shard, state)) is None:
+            down.append(shard.name)
+            continue
+        replicas = sorted((s for s in live if s != primary.seat), key=lambda seat: -state.nodes[seat].view.offset)
+        found.append(ShardState(shard.name, primary.slots, primary.view.myself.epoch, primary.seat, tuple(replicas)))
+    return tuple(found), tuple(down)

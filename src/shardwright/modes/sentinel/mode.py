@@ -116,6 +116,10 @@ class SentinelMode:
 
         return settled_shards(observe(self.topology, transport))
 
+    def serving_shards(self, transport: Transport) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
+        """See `Mode.serving_shards`. The only shard must be up."""
+        return self.settled_shards(transport), ()
+
     def hand_over(self, context: RunContext, leaving: Collection[Seat], *, dry: bool) -> Plan:
         """See `Mode.hand_over`."""
         from shardwright.modes.sentinel.control.hand_over import hand_over

@@ -36,6 +36,12 @@ options:
   via:
     description: This host makes the copy.
     type: str
+  keep_copies:
+    description: How many copies of restic or rclone stay. Default is all.
+    type: int
+  partial:
+    description: If shards are down, back up the others, as a partial backup.
+    type: bool
   bandwidth:
     description: Limit for the data that is moved, in bytes per second, such as C(50mb).
     type: str

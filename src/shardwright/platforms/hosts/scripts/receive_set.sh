@@ -5,7 +5,7 @@
 # SW_CLUSTER, SW_NAME: the names of the cluster and the set. SW_SUMS: for sha256sum -c. SW_KIB: the set's size.
 # SW_DIRECTORY: the directory for backups. SW_MOUNT: its mount point, or empty. SW_KEEP: how many sets stay, or empty.
 # SW_SPARED: names of older sets that stay, too, with / between them.
-# SW_PROGRAM: restic or rclone. SW_COMMANDS: its command lines, which use $set. SELF: this script.
+# SW_PROGRAM: restic or rclone. SW_COMMANDS: its command lines, for the directory with the set. SELF: this script.
 
 fail() {
   echo "$1"
@@ -71,6 +71,8 @@ through_program() {
   fi
   command -v "$SW_PROGRAM" >/dev/null || fail "$SW_PROGRAM is not installed; on Debian: apt-get install $SW_PROGRAM"
   receive "${TMPDIR:-/var/tmp}" $((2 * SW_KIB))
+  cd "$work"
+  export PWD=/proc/self/cwd # restic forget groups snapshots by their path, so each one must have the same
   eval "$SW_COMMANDS" </dev/null
 }
 

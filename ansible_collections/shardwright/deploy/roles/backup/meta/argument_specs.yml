@@ -33,6 +33,12 @@ argument_specs:
       shardwright_via:
         description: This host makes the copy.
         type: str
+      shardwright_keep_copies:
+        description: How many copies of restic or rclone stay. Default is all.
+        type: int
+      shardwright_partial:
+        description: If shards are down, back up the others, as a partial backup.
+        type: bool
       shardwright_bandwidth:
         description: Limit for the data that is moved, in bytes per second, such as C(50mb).
         type: str

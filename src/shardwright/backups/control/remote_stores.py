@@ -1,0 +1,304 @@
+"""Backup sets that restic or rclone holds: see `store.Store`.
+
+The programs run with the user's variables and configuration. A set is read by copying it to a private, temporary
+directory, so it passes the same checks as a local one.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import cached_property
+from pathlib import Path, PurePath, PurePosixPath
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from shardwright.backups.control import programs
+from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set, is_torn
+from shardwright.backups.retention import ListedSet
+from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.model.backup_place import PARTIAL, Remote, cluster_of, time_of
+from shardwright.model.wording import size
+
+PRUNE_SECONDS = 3_600.0
+Sizes = Mapping[str, Mapping[str, int]]
+"""The bytes of each file of each set. The set with the empty name is the place itself."""
+
+
+def copy_commands(remote: Remote, directory: PurePath, name: str) -> tuple[tuple[str, ...], ...]:
+    """Return the arguments of each call that copies the set `name` of `directory`. The manifest arrives last.
+
+    `restic forget` groups snapshots by host and path, so both are the same for all sets of a cluster: the path is
+    `directory`, without its other entries. Partial sets have a host of their own, and never push out whole ones.
+    """
+    if remote.program == "rclone":
+        places = ("--", str(directory / name), (remote / name).address)
+        return tuple(("copy", "--no-check-dest", rule, f"/{MANIFEST}", *places) for rule in ("--exclude", "--include"))
+    host = f"shardwright-{cluster_of(name)}{'.partial' if name.endswith(PARTIAL) else ''}"
+    backup = (*_repository(remote), "backup", "--quiet", f"--host={host}", f"--tag={name}")
+    if not directory.is_absolute():  # on a host, which has nothing else there
+        return ((*backup, str(directory)),)
+    if not os.access(directory, os.R_OK):
+        return ((*backup, str(directory / name)),)
+    escaped = re.sub(r"[][*?\\]", r"\\\g<0>", str(directory).rstrip("/"))
+    return ((*backup, *(f"--exclude={escaped}/{pattern}" for pattern in _other_names(name)), str(directory)),)
+
+
+def _other_names(name: str) -> Iterator[str]:
+    """Patterns for all names but one. Before version 0.13, restic has no negation, and would save nothing."""
+    for length, letter in enumerate(name):
+        yield f"{name[:length]}[^\\{letter}]*"
+        if length:
+            yield name[:length]
+    yield f"{name}?*"
+
+
+def _repository(remote: Remote) -> tuple[str, ...]:
+    return (f"--repo={remote.address}",) if remote.address else ()
+
+
+class RemoteStore(ABC):
+    """What restic and rclone have in common. `seconds`: see `open_store`."""
+
+    def __init__(self, place: Remote, seconds: float) -> None:
+        self._place, self._seconds = place, seconds
+
+    def is_set(self) -> bool:
+        """See `Store.is_set`."""
+        return MANIFEST in self._sizes.get("", ())
+
+    def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:
+        """See `Store.newest_first`. The order is that of the times in the names."""
+        for name in sorted(self._sizes, key=lambda name: (time_of(name), name), reverse=True):
+            if name and (not cluster or cluster_of(name) in (cluster, "")):
+                yield self._listed(name)
+
+    def _listed(self, name: str) -> ListedSet:
+        folder, sizes = self._place / name, self._sizes[name]
+        if MANIFEST not in sizes:
+            return ListedSet(folder, None, has_manifest=False)
+        with self._reading():
+            text = self._read(name, MANIFEST)
+        try:
+            backup = from_json(text.decode())
+        except ValueError:
+            return ListedSet(folder, None)
+        return ListedSet(folder, None if is_torn(backup, sizes) else backup)
+
+    @contextmanager
+    def fetched(self, name: str) -> Iterator[Path]:
+        """See `Store.fetched`.
+
+        Raises:
+            PlanError: ``backup-lacks-space``.
+        """
+        need = sum(self._sizes[name].values())
+        with TemporaryDirectory(prefix="shardwright-") as directory:
+            if need > (free := shutil.disk_usage(directory).free):
+                text = f"{self._place / name} has {size(need)}, but {Path(directory).parent} has {size(free)} free"
+                raise PlanError("backup-lacks-space", text, hint="set TMPDIR to a directory with more free space")
+            with self._reading():
+                folder = self._download(name, Path(directory) / "set", need)
+            yield folder
+
+    def upload(self, folder: Path) -> None:
+        """Copy a complete set here. For errors, see `programs.run`."""
+        seconds = programs.limit(sum(file.stat().st_size for file in folder.iterdir()))
+        for words in copy_commands(self._place, folder.parent.resolve(), folder.name):
+            self._run(*words, seconds=seconds)
+
+    def delete(self, names: Sequence[str]) -> None:
+        """See `Store.delete`."""
+        if unknown := [name for name in names if not self._is_ours(name)]:
+            hint = f"see the backups there: shardwright backup list {self._place}"
+            text = f"{self._place / unknown[0]} is not a backup, so it was not deleted"
+            raise ApplyError("backup-not-deleted", text, hint=hint)
+        try:
+            self._delete(names)
+        except ApplyError as error:
+            text = f"{', '.join(names)} in {self._place} can't be deleted: {error.message}"
+            raise ApplyError("backup-not-deleted", text, hint="fix the reported problem, and run again") from error
+
+    def _is_ours(self, name: str) -> bool:
+        return bool(name) and name in self._sizes and bool(cluster_of(name) or self._listed(name).backup)
+
+    def require_usable(self) -> None:
+        """Find a wrong address or password before any server makes a snapshot. Needs no right to list."""
+        with self._reading():
+            self._probe()
+
+    @cached_property
+    def _sizes(self) -> Sizes:
+        with self._reading():
+            return self._list()
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        try:
+            yield
+        except (ApplyError, ValueError, KeyError, TypeError) as error:
+            why = error.message if isinstance(error, ApplyError) else f"unknown answer ({error!r})"
+            hint = f"check the address, and the variables or the configuration that {self._place.program} reads"
+            raise ObservationError("backups-unreadable", f"{self._place} can't be read: {why}", hint=hint) from None
+
+    def _run(self, *words: str, given: bytes = b"", seconds: float = 0) -> bytes:
+        place = self._place
+        hidden = {shown.address: shown.masked for shown in (place, place.parent)}
+        return programs.run(place.program, *words, given=given, seconds=seconds or self._seconds, hidden=hidden)
+
+    @abstractmethod
+    def read_record(self, name: str) -> bytes:
+        """See `Store.read_record`."""
+
+    @abstractmethod
+    def write_record(self, name: str, data: bytes) -> None:
+        """Store a small file beside the sets, or replace it. For errors, see `programs.run`."""
+
+    @abstractmethod
+    def _probe(self) -> None: ...
+
+    @abstractmethod
+    def _list(self) -> Sizes: ...
+
+    @abstractmethod
+    def _read(self, name: str, file: str) -> bytes: ...
+
+    @abstractmethod
+    def _download(self, name: str, target: Path, length: int) -> Path: ...
+
+    @abstractmethod
+    def _delete(self, names: Sequence[str]) -> None: ...
+
+
+class _Rclone(RemoteStore):
+    """Each set is a folder, as in a local directory."""
+
+    def read_record(self, name: str) -> bytes:
+        if name not in self._sizes.get("", ()):
+            raise FileNotFoundError(name)
+        with self._reading():
+            return self._read("", name)
+
+    def write_record(self, name: str, data: bytes) -> None:
+        self._run("rcat", "--", (self._place / name).address, given=data)
+
+    def _probe(self) -> None:
+        self._run("backend", "features", "--", self._place.address)
+
+    def _list(self) -> Sizes:
+        options = ("--recursive", "--max-depth=2", "--files-only", "--no-modtime", "--no-mimetype")
+        sizes: dict[str, dict[str, int]] = defaultdict(dict)
+        for entry in json.loads(self._run("lsjson", *options, "--", self._place.address)):
+            name, _, file = entry["Path"].rpartition("/")
+            sizes[name][file] = entry["Size"]
+        return dict(sizes)
+
+    def _read(self, name: str, file: str) -> bytes:
+        return self._run("cat", "--", (self._place / name / file).address)
+
+    def _download(self, name: str, target: Path, length: int) -> Path:
+        source = (self._place / name).address
+        self._run("copy", "--max-depth=1", "--", source, str(target), seconds=programs.limit(length))
+        return target
+
+    def _delete(self, names: Sequence[str]) -> None:
+        for name in names:
+            folder, files = self._place / name, self._sizes[name]
+            if MANIFEST in files:  # first, so that a set that is half deleted is not listed as torn
+                self._run("deletefile", "--", (folder / MANIFEST).address)
+            if ours := "".join(f"{file}\n" for file in files if is_file_of_set(file)):
+                self._run("delete", "--files-from-raw=-", "--", folder.address, given=ours.encode())
+            with suppress(ApplyError):  # a bucket has no folders, and files of others keep theirs
+                self._run("rmdir", "--retries=1", "--", folder.address)
+
+
+class _Restic(RemoteStore):
+    """Each set is a snapshot with the set's name as its tag. Version 0.2 had that name in the snapshot's path."""
+
+    def __init__(self, place: Remote, seconds: float) -> None:
+        super().__init__(place, seconds)
+        self._only = place.name if cluster_of(place.name) else ""
+        self._options = _repository(place.parent if self._only else place)
+        self._roots: dict[str, PurePosixPath] = {}
+
+    def read_record(self, name: str) -> bytes:
+        with self._reading():
+            if ids := self._records(name):
+                return self._ask("dump", ids[-1], f"/{name}")
+        raise FileNotFoundError(name)
+
+    def write_record(self, name: str, data: bytes) -> None:
+        older = self._records(name)
+        words = ("--quiet", "--host=shardwright", "--stdin", f"--stdin-filename=/{name}")
+        self._run(*self._options, "backup", *words, given=data)
+        if older:
+            with suppress(ApplyError):  # the repository is append-only, or in use
+                self._run(*self._options, "forget", "--quiet", *older)
+
+    def _records(self, name: str) -> list[str]:
+        return [one["id"] for one in self._all if (one.get("hostname"), one["paths"]) == ("shardwright", [f"/{name}"])]
+
+    @cached_property
+    def _all(self) -> list[dict[str, Any]]:
+        """All snapshots of the repository, the oldest first."""
+        return json.loads(self._ask("snapshots", "--json")) or []
+
+    def _ask(self, *words: str, seconds: float = 0) -> bytes:
+        """Read without a lock, which would need the right to write."""
+        return self._run(*self._options, "--no-lock", "--quiet", *words, seconds=seconds)
+
+    def _probe(self) -> None:
+        self._ask("cat", "config")
+
+    @cached_property
+    def _snapshots(self) -> dict[str, list[str]]:
+        """The IDs for each set, the oldest first. Someone may have copied a set twice."""
+        found: dict[str, list[str]] = defaultdict(list)
+        for snapshot in self._all:
+            if name := _name_of(snapshot):
+                found[name].append(snapshot["id"])
+        if self._only:
+            return {"": found[self._only]} if self._only in found else {}
+        return dict(found)
+
+    def _list(self) -> Sizes:
+        names = {ids[-1]: name for name, ids in self._snapshots.items()}
+        sizes: dict[str, dict[str, int]] = {name: {} for name in names.values()}
+        if not names:
+            return sizes
+        for result in json.loads(self._ask("find", "--json", *(f"--snapshot={one}" for one in names), "*")):
+            name = names[result["snapshot"]]
+            for entry in result["matches"]:
+                path = PurePosixPath(entry["path"])
+                if entry["type"] == "file" and path.parent.name == (name or self._only):
+                    sizes[name][path.name], self._roots[name] = entry.get("size", 0), path.parent
+        return sizes
+
+    def _read(self, name: str, file: str) -> bytes:
+        return self._ask("dump", self._snapshots[name][-1], str(self._roots[name] / file))
+
+    def _download(self, name: str, target: Path, length: int) -> Path:
+        self._ask("restore", self._snapshots[name][-1], f"--target={target}", seconds=programs.limit(length))
+        return target / self._roots[name].relative_to("/")
+
+    def _delete(self, names: Sequence[str]) -> None:
+        if ids := [one for name in names for one in self._snapshots[name]]:
+            self._run(*self._options, "forget", "--quiet", "--prune", *ids, seconds=PRUNE_SECONDS)
+
+
+def _name_of(snapshot: Mapping[str, Any]) -> str:
+    """The name of the set in a snapshot of restic; empty if it is not ours. One with several paths holds more."""
+    paths, tags = snapshot["paths"], snapshot.get("tags") or ()
+    names = (*tags, PurePosixPath(paths[0]).name) if len(paths) == 1 else ()
+    return next(filter(cluster_of, names), "")
+
+
+def remote_store(place: Remote, seconds: float = programs.SECONDS) -> RemoteStore:
+    """Return the store of `place`. For `seconds`, see `open_store`."""
+    return _Restic(place, seconds) if place.program == "restic" else _Rclone(place, seconds)

@@ -1,0 +1,81 @@
+"""`Store`: what commands need of a place with backup sets, whether it is a directory, or of restic or rclone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
+from pathlib import Path
+from typing import Protocol
+
+from shardwright.backups.control import programs
+from shardwright.backups.control.backup_directory import DirectoryStore, damage
+from shardwright.backups.control.remote_stores import remote_store
+from shardwright.backups.retention import ListedSet
+from shardwright.errors import PlanError
+from shardwright.model.backup_place import Place, cluster_of
+
+
+class Store(Protocol):
+    """A place with sets, or one set. A remote one is listed once, however often it is asked.
+
+    Methods raise ``backups-unreadable`` and ``backup-program-missing``.
+    """
+
+    def is_set(self) -> bool:
+        """Return whether the place itself is a set."""
+
+    def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:
+        """Yield the sets. A remote reads each manifest only when it is due, and may skip those not of `cluster`."""
+
+    def fetched(self, name: str) -> AbstractContextManager[Path]:
+        """Provide a folder on this machine with the files of a set. An empty `name` is the place itself."""
+
+    def read_record(self, name: str) -> bytes:
+        """Return a small file that is stored beside the sets. Raises `FileNotFoundError` if there is none."""
+
+    def delete(self, names: Sequence[str]) -> None:
+        """Delete sets. Raises ``backup-not-deleted``."""
+
+
+def open_store(place: Place, seconds: float = programs.SECONDS) -> Store:
+    """Return the store at `place`. `seconds` limits each call of restic or rclone that moves no snapshots."""
+    return DirectoryStore(place) if isinstance(place, Path) else remote_store(place, seconds)
+
+
+def newest_set(store: Store, cluster: str) -> tuple[ListedSet | None, list[ListedSet]]:
+    """Return the newest whole set of `cluster`, and the newer ones that are torn or partial, the newest first.
+
+    A set without a manifest is not among them, because it may still be running.
+    """
+    others: list[ListedSet] = []
+    for listed in store.newest_first(cluster):
+        if listed.is_whole_of(cluster):
+            return listed, [other for other in others if other.folder.name > listed.folder.name]
+        if listed.has_manifest and cluster_of(listed.folder.name) == cluster:
+            others.append(listed)
+    return None, others
+
+
+def delete_backup(folder: Place) -> None:
+    """Delete one set, but not the newest good one of a cluster.
+
+    Raises:
+        ShardwrightError: ``backup-newest``, or see `Store`.
+    """
+    store = open_store(folder.parent)
+    rows = list(store.newest_first())
+    index = next((n for n, listed in enumerate(rows) if listed.folder.name == folder.name), None)
+    backup = None if index is None else rows[index].backup
+    if backup is not None and not backup.partial:
+        newer = (listed for listed in rows[:index] if listed.is_whole_of(backup.cluster))
+        if not any(_is_good(store, listed) for listed in newer):
+            text = f"{backup.cluster} has no newer good backup than {folder}"
+            by_hand = f": rm -r {folder}" if isinstance(folder, Path) else f" with {folder.program}"
+            raise PlanError("backup-newest", text, hint=f"back up again first; or delete it yourself{by_hand}")
+    store.delete([folder.name])
+
+
+def _is_good(store: Store, listed: ListedSet) -> bool:
+    assert listed.backup is not None
+    with store.fetched(listed.folder.name) as files:
+        return not damage(files, listed.backup)

@@ -1,0 +1,83 @@
+"""Names of remote sets, the manifest of a partial set, and which sets `--keep` deletes."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from shardwright.backups.manifest import from_json, to_json
+from shardwright.backups.retention import ListedSet, expired_sets
+from shardwright.model.backup import SnapshotCounts
+from shardwright.model.backup_place import read_place
+
+PARTIAL = Path(__file__).with_name("manifest-format-2.json").read_text()
+NAME = "cache-20260101T000000Z-0000"
+
+
+@pytest.mark.parametrize(
+    ("place", "one_set"),
+    [
+        ("restic:", f"restic:{NAME}"),
+        ("restic:s3:https://s3.example.com/bucket", f"restic:s3:https://s3.example.com/bucket/{NAME}"),
+        ("rclone:vault:", f"rclone:vault:{NAME}"),
+        ("rclone:vault:/", f"rclone:vault:/{NAME}"),
+        ("rclone:/srv/sets", f"rclone:/srv/sets/{NAME}"),
+    ],
+)
+def test_a_remote_set_is_named_below_its_place(place: str, one_set: str) -> None:
+    assert str(read_place(place) / NAME) == one_set
+    assert (read_place(one_set).parent, read_place(one_set).name) == (read_place(place), NAME)
+
+
+@pytest.mark.parametrize(
+    ("place", "shown"),
+    [
+        ("restic:rest:https://me:hunter2@example.com:8000/a", "restic:rest:https://me:***@example.com:8000/a"),
+        ("rclone::s3,endpoint='http://a:1',secret_access_key=hunter2:bucket", "rclone::s3,***:bucket"),
+    ],
+)
+def test_the_text_of_a_remote_has_no_password(place: str, shown: str) -> None:
+    assert f"{read_place(place)}" == repr(read_place(place)) == shown
+
+
+def test_a_partial_manifest_keeps_its_bytes() -> None:
+    backup = from_json(PARTIAL)
+    assert (backup.missing_shards, str(backup.missing_slots)) == (("shard-2",), "5462-10922")
+    assert to_json(backup) == PARTIAL
+
+
+@pytest.mark.parametrize("change", [{"format": 1}, {"missing_shards": []}, {"shards": []}])
+def test_only_a_set_that_says_so_may_lack_slots(change: dict[str, object]) -> None:
+    with pytest.raises(ValueError, match="no shard holds the slots"):
+        from_json(json.dumps(json.loads(PARTIAL) | change))
+
+
+def listed(day: int, kind: str) -> ListedSet:
+    """A set that is whole (w), partial (p), torn (t) or interrupted (i). A capital has three times the keys."""
+    backup, name = from_json(PARTIAL), f"cache-202601{day + 10}T000000Z-0000"
+    shard = replace(backup.shards[0], counts=SnapshotCounts(30 if kind.isupper() else 10, 0, 0))
+    lacks = backup.missing_shards if kind in "pP" else ()
+    backup = replace(backup, name=name, cluster="cache", shards=(shard,), missing_shards=lacks)
+    return ListedSet(Path(name), None if kind in "ti" else backup, has_manifest=kind != "i")
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("wwppw", ".wppw"),  # partial sets take no place of a whole one
+        ("pwtiw", ".wt.w"),
+        ("WPww", "WPww"),  # nor do they stand in for one with many keys
+        ("WWww", ".Www"),
+    ],
+)
+def test_what_keep_2_leaves(before: str, after: str) -> None:
+    *others, newest = (listed(day, kind) for day, kind in enumerate(before))
+    expired = expired_sets(newest.backup, others[::-1], 2)
+    assert "".join("." if listed(day, kind) in expired else kind for day, kind in enumerate(before)) == after
+
+
+def test_a_slow_backup_does_not_delete_one_that_began_later() -> None:
+    assert expired_sets(listed(0, "w").backup, [listed(2, "i"), listed(1, "w")], 1) == []
