@@ -73,7 +73,7 @@ def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
             "servers": [_endpoint_json(server, name, password) for server in servers],
             "proxies": [_endpoint_json(proxy, name, password) for proxy in proxies],
             "user": name,
-            "password": password.reveal() if password is not None else None,
+            **({"password": password.reveal()} if password is not None else {}),
             "password_needed": user.password is not None,
             "tls": spec.tls is not None,
             **files,
