@@ -204,6 +204,15 @@ def test_an_open_deployment_gets_a_password_and_then_users(machine: Machine) -> 
     assert machine.deploy()["changed"] == "False"
 
 
+@releases("redis-7.0")
+def test_a_monitor_is_found_on_a_server_with_many_clients(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("shardwright.modes.settings.control.monitor_clients.MANY_CLIENTS", 0)
+    machine.start()
+    machine.deploy()
+    with machine.at(machine.ports[1]).monitor():
+        assert machine.deploy()["monitor-attached"] == "warning"
+
+
 @pytest.mark.long
 @pytest.mark.timeout(300)
 @each_release
