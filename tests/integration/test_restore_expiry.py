@@ -4,7 +4,10 @@ import time
 
 import pytest
 import redis
+from tests.engine.test_restore_lost import lose
+from tests.engine.test_restore_lost import restore as restore_lost
 from tests.integration.test_hosts_local import local
+from tests.integration.test_rebuild_local import killed_pyinfra
 from tests.integration.test_seed_boot import COPIED, SEEDED, shaped
 from tests.integration.test_sentinels_local import Deployment, is_proved
 from tests.kit.backups import PASSWORD, Site, backed_up, engine, run
@@ -15,6 +18,7 @@ from tests.kit.ports import block
 from shardwright.app.backup import drill
 from shardwright.backups.control import restore_samples, snapshot_keys
 from shardwright.backups.control.restore_keys import StreamKeyWriter
+from shardwright.modes.cluster.control import run as cluster_run
 
 __all__ = ["local"]
 pytestmark = pytest.mark.engine
@@ -74,11 +78,17 @@ def test_into_a_running_cluster(source, folder):
     assert_restored(source.clients(), done.stdout)
 
 
-def test_into_sentinels(folder, tmp_path):
+def test_into_sentinels_after_a_killed_run(folder, tmp_path):
     with block(3) as ports:
         made = Deployment(tmp_path, ports)
         made.write(made.spec("settings: {repl-diskless-sync-delay: 0}", down_after=30))
         try:
+            data = ("--data", f"from_backup={folder}", "--data", f"server={engine()[1]}")
+            assert killed_pyinfra(made, "2:keys", "before", "tool", made.words("restore", *data)[1:]).returncode == -9
+            status = made.shardwright("status", ".")
+            assert (status.code, status.out.count("error: "), "[restore-unfinished]" in status.out) == (1, 1, True), (
+                status
+            )
             done = made.shardwright("restore", ".", "--from", str(folder), *engine())
             assert is_proved(done), done
             assert_restored(made.client.master_for("cache"), done.out)
@@ -92,6 +102,16 @@ def test_by_a_seed_boot(folder, local):
     done = local.shardwright("restore", ".", "--from", str(folder))
     assert (done.proved, SEEDED in done.err, COPIED in done.err) == (True, True, False), done
     assert_restored(redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY), done.out)
+
+
+@pytest.mark.long
+def test_into_a_lost_shard(source, folder, monkeypatch):
+    monkeypatch.setenv("SHARDWRIGHT_PASSWORD", PASSWORD)
+    monkeypatch.setattr(cluster_run, "BAN", 3.0)
+    done = into_running(source, folder)
+    lose(source, source.clients().keyslot("mixed"))
+    assert "restored" in restore_lost(source)
+    assert_restored(source.clients(), done.stdout)
 
 
 @pytest.mark.parametrize(

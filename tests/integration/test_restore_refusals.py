@@ -1,6 +1,7 @@
 """A restore that the servers can't take is refused before the first change, and by its preview, too."""
 
 import os
+import shutil
 
 import pytest
 from tests.integration.test_hosts_local import local
@@ -10,6 +11,7 @@ from tests.kit.backups import PASSWORD, Site, backed_up, engine, run
 from tests.kit.clusters import client, lab
 from tests.kit.ports import block
 from tests.kit.releases import release_or_skip
+from tests.unit.hosts.test_package_versions import APT_CACHE
 
 __all__ = ["local"]
 pytestmark = pytest.mark.engine
@@ -60,8 +62,6 @@ def assert_refused(target, folder, *texts, options=()):
     ids=["databases", "engine", "maxmemory"],
 )
 def test_new_hosts_stay_untouched(folder, local, more, product, texts):
-    if product == "redis":
-        release_or_skip("redis", "7.0")
     del local.ports[3:]
     local.write(local.spec(more).replace("replicas: 1", "replicas: 0").replace("bundled", product))
     assert_refused(local, folder, *texts, options=engine())
@@ -92,6 +92,20 @@ def test_a_drill_needs_no_numbered_databases(source, folder):
         "backup", "drill", str(source.directory), "--from", str(folder), "--reports", str(folder.parent), *engine()
     )
     assert (done.exit_code, "4 keys" in done.stdout) == (0, True), done.output
+
+
+@pytest.mark.skipif(not shutil.which("dpkg"), reason="it needs dpkg to compare versions")
+def test_the_version_that_apt_would_install_is_judged(folder, local, monkeypatch):
+    """A script stands in for apt-cache, with the output of the real one."""
+    if os.path.exists("/usr/bin/valkey-server"):
+        pytest.skip("Valkey is installed, so apt is not asked")
+    (tools := local.directory / "tools").mkdir()
+    for name, text in (("apt-cache", APT_CACHE), ("apt-get", "#!/bin/sh\n")):
+        (tools / name).write_text(text)
+        (tools / name).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
+    local.write(local.spec("settings: {cluster-databases: 4}").replace("bundled", "valkey"))
+    assert_refused(local, folder, UNFIT, "the host here has valkey 8.0.2")
 
 
 @pytest.mark.long

@@ -20,6 +20,7 @@ from shardwright.app.restore.unfinished import accepts
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_loads
 from shardwright.backups.control.set_reader import SetReader
+from shardwright.backups.control.snapshot_trial import read_target
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.backup import RestoredKeys
 from shardwright.model.option_words import ENVIRONMENT
@@ -154,6 +155,8 @@ def _restore(session: Session, context: RunContext, rebuild: Rebuild, files: See
             return None
         context.progress(ProgressEvent(Moment.STARTED, "restore", way(result)))
         plan = plan_restore(session, source.backup, context.transport, closed=True)
+        targets = [read_target(context.transport, shard.primary) for shard in plan.targets]
+        require_fit(source, source.backup.shards, targets)  # their version may not have been known before
         session.close_steps()  # the record lists them before those of the copy
         result = write_backup(session, context, source, plan)
     context.progress(ProgressEvent(Moment.FINISHED, "restore"))

@@ -32,6 +32,7 @@ from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.state.refused_changes import product_switches
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
+from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
 _ENCODING = threading.Lock()
@@ -203,7 +204,7 @@ class HostAccess:
         batch_limits.check_engine(inspection.spec, *inspection.blueprint_and_state, found)
 
     def _questions(self, host: HostSpec) -> str:
-        return host_questions.look_script(self.blueprints.of(host).values())
+        return host_questions.look_script(self.blueprints.of(host).values(), foresee=is_restoring(self.spec.security))
 
     def _keep(self, inspection: HostInspection, state: HostState) -> None:
         inspection.keep(self.blueprints.fitting(inspection.spec, state), state)

@@ -103,8 +103,9 @@ number() { # <version>
   number=$((${1:-0} * 1000000 + ${2:-0} * 1000 + ${3:-0}))
 }
 
-# Each question takes apt a second. So ask it only if a pin or another suite may forbid the version or upgrade other packages.
-particular() { [ -n "$SW_SUITE" ] || grep -qsE '^Package:.*(\*|redis|valkey)' /etc/apt/preferences /etc/apt/preferences.d/*; }
+# Each question takes apt a second. So ask it only if a pin or another suite may forbid the version or upgrade other packages,
+# or if the run must know the version beforehand.
+particular() { [ -n "$SW_SUITE$SW_FORESEE" ] || grep -qsE '^Package:.*(\*|redis|valkey)' /etc/apt/preferences /etc/apt/preferences.d/*; }
 
 # shellcheck disable=SC2086
 part_offers() { foresee $SW_DEBS; }

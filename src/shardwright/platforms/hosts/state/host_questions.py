@@ -24,9 +24,12 @@ def script_text(name: str) -> str:
     return files("shardwright.platforms.hosts").joinpath("scripts", name).read_text(encoding="utf-8")
 
 
-def look_script(blueprints: Iterable[Blueprint]) -> str:
-    """A script that inspects the host. `parse_host_state.parse` reads its output."""
-    asked = _questions(tuple(blueprints))
+def look_script(blueprints: Iterable[Blueprint], *, foresee: bool = False) -> str:
+    """A script that inspects the host. `parse_host_state.parse` reads its output.
+
+    With `foresee`, it always asks apt which version of a missing engine it would install.
+    """
+    asked = _questions(tuple(blueprints)) | {"SW_FORESEE": "yes" if foresee else ""}
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
     gather = shlex.quote("".join(map(script_text, ("reason.sh", "versions.sh", "gather.sh"))))
     return f'{settings}\nSELF={gather}; export SELF\nsh -c "$SELF" gather main\n'
