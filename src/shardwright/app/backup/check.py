@@ -8,7 +8,7 @@ from pathlib import Path
 from shardwright.app.backup.local_engine import local_engine
 from shardwright.backups.control.ask_servers import read_loads
 from shardwright.backups.control.set_reader import SetReader
-from shardwright.backups.control.snapshot_keys import count_per_slot
+from shardwright.backups.control.slot_counts import count_per_slot
 from shardwright.backups.control.snapshot_server import SEAT, check_snapshot, loaded_snapshot
 from shardwright.errors import PlanError
 from shardwright.model.backup import ShardSnapshot

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,10 +14,10 @@ from shardwright.adapters.snapshot_stream import SnapshotRefused, receive_snapsh
 from shardwright.backups.control.ask_servers import read_info
 from shardwright.backups.control.backup_directory import checksum, create_file, writing
 from shardwright.backups.control.set_writer import SetWriter
-from shardwright.backups.control.snapshot_keys import count_per_slot
+from shardwright.backups.control.slot_counts import count_per_slot
 from shardwright.backups.control.snapshot_server import available_memory, check_snapshot, loaded_snapshot
-from shardwright.errors import ApplyError
-from shardwright.model.backup import CopyShard, ShardSnapshot
+from shardwright.errors import ApplyError, ShardwrightError
+from shardwright.model.backup import CopyShard, ShardSnapshot, SnapshotCounts
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.seat import Seat
@@ -63,7 +64,7 @@ class ShardCopier:
         self._await_turn(step, shard.primary, [seat for seat in seats if seat.host == step.node.host], phase)
         with self.writer.adding(name) as plain:
             self._receive(step, plain, phase)
-            counts, per_slot = check_snapshot(self.program, plain), self._count(step, shard, plain)
+            counts, per_slot = self._examine(step, shard, plain)
         file = self.writer.path(name)
         length = file.stat().st_size
         self.context.progress(ProgressEvent(Moment.FINISHED, phase, f"{count(counts.keys, 'key')}, {size(length)}"))
@@ -106,6 +107,17 @@ class ShardCopier:
                     receive_snapshot(stream, commands, take)
             except (OSError, SnapshotRefused) as error:
                 raise _not_sent(step, str(error)) from error
+
+    def _examine(self, step: CopyShard, shard: ShardState, file: Path) -> tuple[SnapshotCounts, tuple[int, ...]]:
+        """Check a snapshot while it is loaded and counted. If both fail, the check's error says more."""
+        with ThreadPoolExecutor(1) as pool:
+            check = pool.submit(check_snapshot, self.program, file)
+            try:
+                per_slot = self._count(step, shard, file)
+            except ShardwrightError:
+                check.result()
+                raise
+            return check.result(), per_slot
 
     def _count(self, step: CopyShard, shard: ShardState, file: Path) -> tuple[int, ...]:
         """Count the keys of each slot. Skipped if memory is short, so that small machines can still back up."""

@@ -13,7 +13,6 @@ from typing import cast
 
 from shardwright.backups.control.ask_servers import ask, read_loads
 from shardwright.backups.control.snapshot_server import SEAT
-from shardwright.model.slots import SLOT_COUNT, SlotSet, slot_of
 from shardwright.ports import Command, Transport
 
 Row = tuple[bytes, bytes, bytes]
@@ -120,12 +119,3 @@ def read_batches(reader: Transport) -> Iterator[Batch]:
             (ends,) = ask(reader, SEAT, ("EVAL_RO", _HASH_SCRIPT, len(keys), *keys), database=database)
             fading = {key: end for key, end in zip(keys, cast("list[int]", ends), strict=True) if end != -1}
         yield Batch(database, rows, fading)
-
-
-def count_per_slot(reader: Transport, slots: SlotSet) -> tuple[int, ...]:
-    """Count the keys without a time to live in each of `slots`, in the order of the slots."""
-    counts = [0] * SLOT_COUNT
-    for _, rows in read_keys(reader, values=False):
-        for key, expires, _ in rows:
-            counts[slot_of(key)] += expires == NEVER
-    return tuple(counts[slot] for slot in slots)
