@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,7 @@ from tests.kit.waiting import wait_for
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.deploy import APPLY
 from shardwright.app.environment import load
-from shardwright.app.request import Request
+from shardwright.app.request import Into, Request
 from shardwright.app.run import FrontEnd, open_session, run_stages
 from shardwright.backups.control.restore_keys import HiddenKeyWriter
 from shardwright.errors import ShardwrightError
@@ -55,13 +56,14 @@ def lose(site: Site, *slots: int) -> list[int]:
     return ports
 
 
-def restore(site: Site, *allow: str, backups: bool = True, errors: Collection[str] = ()) -> set[str]:
+def restore(site: Site, *allow: str, backups: bool = True, errors: Collection[str] = (), folder: str = "") -> set[str]:
     """Deploy with the backups, and find no errors but these. Returns the codes of the findings."""
     here, server = site.directory, site.made.servers[0].binary
     request = Request(Command.APPLY, allow=("loses-shard", *allow), restart=False, reports=here, server=server)
     with open_session(load(here / "cluster.yml"), request, FrontEnd()) as session:
         if backups:
-            chosen = chosen_set(here / "sets", session.environment.spec.name, request, session.progress)
+            of_lost = replace(request, into=Into.LOST_SHARDS)
+            chosen = chosen_set(here / "sets" / folder, session.environment.spec.name, of_lost, session.progress)
             session.lost_from, _ = session.resources.enter_context(chosen)
         report = run_stages(session, APPLY).report
     assert (report.healthy, codes(report, "error")) == (not errors, {*errors}), report
@@ -128,6 +130,23 @@ def test_a_new_primary_restarts_with_all_keys(
         with site.clients() as clients:
             assert clients.mget_nonatomic([*KEYS]) == [value.encode() for value in KEYS.values()]
             assert (clients.dbsize(target_nodes="primaries"), seen["wrong"]) == (keys, 0)
+
+
+@pytest.mark.long
+def test_a_partial_backup_brings_back_only_shards_that_it_has(tmp_path: Path) -> None:
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
+        site = Site(made, tmp_path, "lost", replicas=0)
+        site.clients().mset_nonatomic(KEYS)
+        whole = backed_up(site, tmp_path / "sets")
+        site.clients().set("{b}newer", 1)  # in slot 3300
+        lose(site, 8_000)
+        partial = backed_up(site, tmp_path / "sets", "--partial")
+        with pytest.raises(ShardwrightError, match="lacks the lost slots"):
+            restore(site, folder=partial.name)
+        restore(site, folder=whole.name)
+        lose(site, 3_300)
+        restore(site, folder=partial.name)
+        assert site.clients().mget_nonatomic([*KEYS, "{b}newer"]) == [value.encode() for value in (*KEYS.values(), "1")]
 
 
 def test_a_slot_that_was_leaving_the_lost_shard_is_restored_too(tmp_path: Path) -> None:
