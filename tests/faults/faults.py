@@ -15,7 +15,8 @@ from tests.faults.wire import Connection, Refusal
 
 FAULTS = ("kill", "crash", "freeze", "kill-deploy", "kill-both", "cut-replication", "isolate", "cut-and-kill", "none")
 CUTS = ("cut-replication", "isolate", "cut-and-kill")
-VICTIMS = ("primary", "primary", "replica", "busy", "busy", "sentinel")
+VICTIMS = ("primary", "primary", "replica", "busy", "busy", "target", "sentinel")
+PRIMARIES = ("primary", "source", "target")
 ISOLATED = "127.0.0.9"
 """The source address of an isolated server's new connections."""
 
@@ -64,6 +65,11 @@ class Fault:
         if self.name in ("none", "kill-deploy"):
             return self.name + late * (self.name != "none"), 0
         role, port = self._victim(deployment, output)
+        end = time.monotonic() + 10
+        moves = deployment.sharded and "move slots" in work and self._wanted(deployment) == "target"
+        while moves and role != "target" and command.running and time.monotonic() < end:
+            time.sleep(0.1)
+            role, port = self._victim(deployment, output)
         pid = deployment.pid(port)
         if not pid:
             return f"{self.name}: no server ran", 0
@@ -71,7 +77,7 @@ class Fault:
         with suppress(ProcessLookupError):
             self._harm(deployment, port, pid)
         deployment.note("FAULT: over")
-        return f"{self.name} {role} {port}{late}", port if role in ("primary", "moving") else 0
+        return f"{self.name} {role} {port}{late}", port if role in PRIMARIES else 0
 
     def _harm(self, deployment, port, pid):
         seconds = self.timeouts * deployment.options.node_timeout
@@ -95,27 +101,32 @@ class Fault:
         with harm(deployment, port, pid):
             time.sleep(seconds)
 
+    def _wanted(self, deployment):
+        return deployment.options.victim or self.victim
+
     def _victim(self, deployment, output):
         roles = {port: _role(deployment, port) for port in deployment.ports}
         roles |= {port: "sentinel" for port in deployment.sentinels if self.name not in CUTS}
-        wanted = deployment.options.victim or self.victim
+        wanted = self._wanted(deployment)
         ports = [port for port, role in roles.items() if role == wanted]
         if wanted == "busy":
             named = [int(port) for line in output[-2:] for port in re.findall(r"here:(\d+)", line)]
-            ports = [port for port, role in roles.items() if role == "moving" or (role and port in named)]
-        ports = ports or [port for port, role in roles.items() if role in ("primary", "moving")] or deployment.ports
+            ports = [port for port, role in roles.items() if role in ("source", "target") or (role and port in named)]
+        ports = ports or [port for port, role in roles.items() if role in PRIMARIES] or deployment.ports
         port = ports[self.pick % len(ports)]
         return roles[port] or "spare", port
 
 
 def _role(deployment, port):
-    """`moving` is a primary with open slots. Empty for a spare, and for a server that does not answer."""
+    """`source` and `target` are primaries with open slots. Empty for a spare, and for a server that does not answer."""
     for password in (deployment.password, deployment.wanted_password):
         with suppress(OSError, Refusal), Connection(port, password, 1.0) as server:
             if server.call("ROLE")[0] != "master":
                 return "replica"
             nodes = server.call("CLUSTER", "NODES") if deployment.sharded else "\n\n"
-            return "" if nodes.count("\n") < 2 else "moving" if "[" in nodes else "primary"
+            if nodes.count("\n") < 2:
+                return ""
+            return "target" if "-<-" in nodes else "source" if "->-" in nodes else "primary"
     return ""
 
 

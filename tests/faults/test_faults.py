@@ -55,6 +55,6 @@ def test_it_finds_the_loss_that_the_guard_prevents(tmp_path, engine, mode):
     options = f"--engine {engine} --mode {mode} --rounds 1 --change none --fault crash --victim primary"
     options += " --persistence snapshots --node-timeout 10"
     code, output = search(tmp_path, f"{options} --without guard")
-    assert (code, "FAILED lost" in output) == (1, True), output
+    assert (code, " lost (" in output) == (1, True), output
     code, output = search(tmp_path, options)
     assert code == 0, output
