@@ -25,6 +25,8 @@ SECOND_LOOK = 0.5
 _REPLICATION: Command = ("INFO", "replication")
 OPTIONAL: tuple[Command, ...] = (("READONLY",), ("CLIENT", "NO-TOUCH", "ON"))
 """Lets a cluster's replica answer, and keeps our reads out of the order of eviction. Not all servers have these."""
+AFTERWARDS: tuple[Command, ...] = (("SELECT", 0), ("CLIENT", "NO-TOUCH", "OFF"))
+"""The connection is shared. With NO-TOUCH, a command on a key of an open slot crashes Redis 8.0.2 and Valkey 8.1.1."""
 
 
 class ComparisonError(Exception):
@@ -248,12 +250,12 @@ class KeyComparison:
     def _ask(self, requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Sequence[Reply]]:
         """Send commands to the current database. Each request sets up its connection, and leaves it in database 0."""
         select: Command = ("SELECT", self._database)
-        batches = {seat: (*OPTIONAL, select, *commands, ("SELECT", 0)) for seat, commands in requests.items()}
+        batches = {seat: (*OPTIONAL, select, *commands, *AFTERWARDS) for seat, commands in requests.items()}
         replies = {}
         for seat, answer in self.transport.ask(batches, timeout=self.timeout).items():
             if isinstance(answer, Silence):
                 raise ComparisonError(f"{seat}: {answer.detail}")
-            selected, *replies[seat] = answer[len(OPTIONAL) : -1]
+            selected, *replies[seat] = answer[len(OPTIONAL) : -len(AFTERWARDS)]
             if isinstance(selected, ReplyError):
                 raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
         return dict(replies)
