@@ -11,11 +11,12 @@ from tests.faults.history import Outcome, Write
 from tests.kit.environments import ROOT
 
 LIST, SET, LASTING = "{w1}:list:0:", "{w1}:set:0:", "{w1}:lasting:0:a"
-REFUSED, UNKNOWN, ACKNOWLEDGED, CONFIRMED = Outcome
+REFUSED, UNKNOWN, ACKNOWLEDGED, CONFIRMED, EXCUSED = Outcome
 CASES = {
     "kept": ([([LIST], "a", CONFIRMED)], {LIST: ["a"]}, []),
     "lost": ([([LIST], "a", CONFIRMED)], {}, ["lost"]),
     "no replica had to have it": ([([LIST], "a", ACKNOWLEDGED)], {}, []),
+    "lost with a target": ([([LIST], "a", EXCUSED)], {}, []),
     "executed after a timeout": ([([LIST], "a", UNKNOWN)], {LIST: ["a"]}, []),
     "executed though refused": ([([LIST], "a", REFUSED)], {LIST: ["a"]}, ["never-written"]),
     "executed twice": ([([LIST], "a", CONFIRMED)], {LIST: ["a", "a"]}, ["never-written"]),
