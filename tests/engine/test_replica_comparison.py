@@ -84,8 +84,8 @@ class Pair:
     def compare(self, deep=True):
         primary, replica = (server.seat for server in self.servers)
         with closing(RespTransport(LocalAddresses(), None)) as transport:
-            context = RunContext(transport, RealClock(), deep=deep)
-            (finding,) = compare_replicas.replica_findings("pair", {replica: primary}, context)
+            context = RunContext(transport, RealClock())
+            (finding,) = compare_replicas.replica_findings("pair", {replica: primary}, context, deep=deep)
             assert b" db=0 " in transport.ask({primary: [("CLIENT", "INFO")]}, timeout=30)[primary][0]
         return finding
 

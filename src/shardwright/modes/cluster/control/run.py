@@ -329,7 +329,7 @@ def prove(
     if canary and state.nodes:
         extra += check_canaries(topology, state, context.transport, context.clock)
     extra += [*hidden_keys(state, context.transport), *_users(topology, state, context), *_logins(topology, context)]
-    extra += replica_findings(topology.name, state.links, context)
+    extra += replica_findings(topology.name, state.links, context, deep=context.deep)
     extra += monitor_findings(state.views, context.transport)
     extra += context.encryption_findings(_all_seats(topology))
     report = verify(topology, state, extra)

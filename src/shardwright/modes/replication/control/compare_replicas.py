@@ -17,8 +17,8 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.control import sample_replicas as sampling
 from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
 from shardwright.modes.replication.control.sample_replicas import Counts, Links, Sample
+from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.recopy import recopy_hint
-from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import printable
 
 EXAMPLES = 5
@@ -51,16 +51,16 @@ class _Result:
         return f"{replica} differs from its primary {primary}: {'; '.join(parts)}" if parts else ""
 
 
-def differing_replicas(links: Links, context: RunContext, *, deep: bool = False) -> dict[Seat, str]:
+def differing_replicas(links: Links, context: WaitContext, *, deep: bool = False) -> dict[Seat, str]:
     """The replicas that differ from their primaries, each with a sentence that says how."""
     results = _compare(links, context, deep=deep)
     return {result.comparison.replica: result.difference for result in results if result.difference}
 
 
-def replica_findings(name: str, links: Links, context: RunContext) -> list[Finding]:
+def replica_findings(name: str, links: Links, context: WaitContext, *, deep: bool) -> list[Finding]:
     """The findings of the comparison, for the deployment `name`."""
-    results = _compare(links, context, deep=context.deep)
-    findings = [finding for result in results for finding in _findings(result, deep=context.deep)]
+    results = _compare(links, context, deep=deep)
+    findings = [finding for result in results for finding in _findings(result, deep=deep)]
     if findings or not results:
         return findings
     keys = count(sum(result.sample.read for result in results), "key")
@@ -68,7 +68,7 @@ def replica_findings(name: str, links: Links, context: RunContext) -> list[Findi
     return [Finding("replicas-match", Severity.OK, name, text)]
 
 
-def _compare(links: Links, context: RunContext, *, deep: bool) -> list[_Result]:
+def _compare(links: Links, context: WaitContext, *, deep: bool) -> list[_Result]:
     if not links:
         return []
     samples = sampling.sample_replicas(links, context.transport)
@@ -90,7 +90,7 @@ def _compare(links: Links, context: RunContext, *, deep: bool) -> list[_Result]:
     return results
 
 
-def _confirm_counts(links: Links, samples: dict[Seat, Sample], context: RunContext) -> None:
+def _confirm_counts(links: Links, samples: dict[Seat, Sample], context: WaitContext) -> None:
     """Keep only the unequal counts that two later looks show, too."""
     for _ in range(2):
         suspects = {replica: primary for replica, primary in links.items() if samples[replica].counts}

@@ -207,7 +207,7 @@ def _prove(
     found = [*extra_findings]
     if canary and state.servers:
         found += try_writes(topology, state, context.transport)
-    found += replica_findings(topology.name, state.links, context)
+    found += replica_findings(topology.name, state.links, context, deep=context.deep)
     found += check_passwords(topology, state, context)
     found += check_proxies(topology, state, context.transport)
     found += monitor_findings(state.servers, context.transport)
