@@ -8,6 +8,9 @@ from contextlib import closing, contextmanager
 
 import pytest
 import redis
+from redis.crc import key_slot
+from tests.kit.clusters import client as made_client
+from tests.kit.clusters import lab, port_of
 from tests.kit.environments import CANARY, client
 from tests.kit.hints import advised
 from tests.kit.local_cluster import claimed
@@ -206,6 +209,29 @@ def test_a_replica_that_lags_does_not_differ(tmp_path, monkeypatch):
         pair.replica.client_unpause()
         monkeypatch.undo()
         assert pair.compare(deep=False).code == "replicas-match"
+
+
+@each_release
+def test_a_comparison_while_a_slot_is_open_leaves_the_servers_running(tmp_path, binary):
+    """Some releases crash if a client with NO-TOUCH names a key of an open slot."""
+    with lab(tmp_path, binary=binary) as made:
+        assert made.deploy().healthy
+        slot = key_slot(b"large")
+        owner = next(port for port, slots in made.primary_ports().items() if slot in slots)
+        shard = next(shard for shard in made.topology.shards if port_of(shard.primary) == owner)
+        other = next(port for port in made.primary_ports() if port != owner)
+        primary, replica = (redis.Redis(port=port_of(seat), protocol=2) for seat in shard.members)
+        primary.hset("large", mapping=dict.fromkeys(range(900), "v"))
+        primary.execute_command(
+            "CLUSTER", "SETSLOT", slot, "MIGRATING", made_client(other).execute_command("CLUSTER MYID")
+        )
+        wait_for(replica.dbsize, "the replica has the key")
+        links, context = {shard.members[1]: shard.primary}, made.context()
+        (finding,) = compare_replicas.replica_findings("open", links, context, deep=True)
+        assert finding.code == "replica-equal"
+        comparison = compare_keys.KeyComparison(shard.primary, shard.members[1], context.transport, context.clock, 30)
+        assert [*comparison.confirm([(0, b"large")])] == []
+        assert context.transport.ask({shard.primary: [("HLEN", "large")]}, timeout=30)[shard.primary][0] == 900
 
 
 def verify(local, *options):

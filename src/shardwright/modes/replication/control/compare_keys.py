@@ -12,7 +12,15 @@ from dataclasses import dataclass
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
-from shardwright.modes.replication.control.key_digests import UNREADABLE, KeySummary, existence, piece, summaries
+from shardwright.modes.replication.control.key_digests import (
+    AFTER,
+    BEFORE,
+    UNREADABLE,
+    KeySummary,
+    existence,
+    piece,
+    summaries,
+)
 from shardwright.ports import Clock, Transport
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number, parse_fields, text_of
@@ -23,10 +31,8 @@ STRING_PIECE = 256 * 1024
 SECOND_LOOK = 0.5
 """Seconds before a difference is confirmed again. Fields of hashes expire by each server's own clock."""
 _REPLICATION: Command = ("INFO", "replication")
-OPTIONAL: tuple[Command, ...] = (("READONLY",), ("CLIENT", "NO-TOUCH", "ON"))
-"""Lets a cluster's replica answer, and keeps our reads out of the order of eviction. Not all servers have these."""
-AFTERWARDS: tuple[Command, ...] = (("SELECT", 0), ("CLIENT", "NO-TOUCH", "OFF"))
-"""The connection is shared. With NO-TOUCH, a command on a key of an open slot crashes Redis 8.0.2 and Valkey 8.1.1."""
+_NAMING_KEYS = ("WATCH", "HSCAN", "SSCAN")
+"""Commands that must not be sent with NO-TOUCH: see `AFTER`."""
 
 
 class ComparisonError(Exception):
@@ -183,8 +189,9 @@ class KeyComparison:
         return self._unequal_replies(key, command)
 
     def _unequal_replies(self, key: bytes, command: Command) -> tuple[bytes, bytes] | None:
-        watching, before = self._on(self.primary, ("WATCH", key), command)
+        (watching,) = self._on(self.primary, ("WATCH", key))
         try:
+            (before,) = self._on(self.primary, command)
             self._catch_up()
             (copy,) = self._on(self.replica, command)
         except ComparisonError:  # the watch would abort the next transaction on this connection
@@ -250,12 +257,14 @@ class KeyComparison:
     def _ask(self, requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Sequence[Reply]]:
         """Send commands to the current database. Each request sets up its connection, and leaves it in database 0."""
         select: Command = ("SELECT", self._database)
-        batches = {seat: (*OPTIONAL, select, *commands, *AFTERWARDS) for seat, commands in requests.items()}
+        names_key = any(command[0] in _NAMING_KEYS for commands in requests.values() for command in commands)
+        before = BEFORE[:1] if names_key else BEFORE
+        batches = {seat: (*before, select, *commands, *AFTER) for seat, commands in requests.items()}
         replies = {}
         for seat, answer in self.transport.ask(batches, timeout=self.timeout).items():
             if isinstance(answer, Silence):
                 raise ComparisonError(f"{seat}: {answer.detail}")
-            selected, *replies[seat] = answer[len(OPTIONAL) : -len(AFTERWARDS)]
+            selected, *replies[seat] = answer[len(before) : -len(AFTER)]
             if isinstance(selected, ReplyError):
                 raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
         return dict(replies)

@@ -39,6 +39,12 @@ class KeySummary:
         return cls(kind, int(words[0]), int(words[1]), words[2]) if words else cls(kind)
 
 
+BEFORE: tuple[Command, ...] = (("READONLY",), ("CLIENT", "NO-TOUCH", "ON"))
+"""Lets a cluster's replica answer, and keeps our reads out of the order of eviction. Not all servers have these."""
+AFTER: tuple[Command, ...] = (("SELECT", 0), ("CLIENT", "NO-TOUCH", "OFF"))
+"""With NO-TOUCH, a command that names a key of an open slot crashes Redis 8.0.2 and Valkey 8.1.1. The script names none."""
+
+
 def summaries(keys: Sequence[bytes]) -> Command:
     """Replies with one line for each key. Equal keys have equal lines."""
     return ("EVAL_RO", _script(), 0, "summary", *keys)

@@ -11,8 +11,7 @@ from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
-from shardwright.modes.replication.control.compare_keys import AFTERWARDS, OPTIONAL
-from shardwright.modes.replication.control.key_digests import UNREADABLE, summaries
+from shardwright.modes.replication.control.key_digests import AFTER, BEFORE, UNREADABLE, summaries
 from shardwright.modes.replication.key_counts import is_unexplained
 from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
@@ -132,13 +131,13 @@ def _ask_databases(
 ) -> dict[Seat, dict[int, Reply]]:
     """Run one command in each of some databases, and return to database 0. A silence becomes error replies."""
     batches = {
-        seat: [*OPTIONAL, *(c for db, command in commands.items() for c in (("SELECT", db), command)), *AFTERWARDS]
+        seat: [*BEFORE, *(c for db, command in commands.items() for c in (("SELECT", db), command)), *AFTER]
         for seat, commands in requests.items()
         if commands
     }
     results: dict[Seat, dict[int, Reply]] = {}
     for seat, answer in (transport.ask(batches, timeout=TIMEOUT) if batches else {}).items():
-        replies = _replies(seat, answer, len(batches[seat]))[len(OPTIONAL) : -len(AFTERWARDS)]
+        replies = _replies(seat, answer, len(batches[seat]))[len(BEFORE) : -len(AFTER)]
         rows = zip(requests[seat], replies[::2], replies[1::2], strict=True)
         results[seat] = {db: selected if isinstance(selected, ReplyError) else reply for db, selected, reply in rows}
     return results
