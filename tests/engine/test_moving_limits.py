@@ -226,3 +226,34 @@ def test_a_key_that_can_not_be_moved_in_time_is_named_and_its_slot_repaired_by_t
         assert_proved_once_calm(made)
         with redis.RedisCluster("127.0.0.1", made.ports[2]) as client:
             assert client.strlen(key) == 20_000_000
+
+
+@releases("redis-7.0")
+def test_no_key_moves_while_the_replica_of_the_target_stands_still(tmp_path, binary):
+    """Redis does not wait for replicas. If the target died, all keys that moved meanwhile would be lost."""
+    with formed(tmp_path, 6, binary=binary, timeout="60000") as made:
+        source, target = (made[made.ports.index(port)] for port in ends(made))
+        key = f"{{{leaving_tag(made)}}}"
+        source.set(key, "v")
+        link = target.info("replication")["slave0"]
+        replica = made.servers[made.ports.index(link["port"])].process
+        seen = []
+
+        def stall(commands):
+            if any("IMPORTING" in command for command in commands) and not seen:
+                seen.append("stalled")
+                replica.send_signal(signal.SIGSTOP)
+                time.sleep(1)  # the move looks once a second
+                wait_for(lambda: target.info("replication")["slave0"]["lag"] >= 3, "the link has stalled")
+
+        def resume(event):
+            if event.detail.startswith("paused") and len(seen) == 1:
+                seen.append(target.dbsize())
+                replica.send_signal(signal.SIGCONT)
+
+        context = replace(made.context(transport=Watching(made, before=stall)), progress=resume)
+        try:
+            converge(shifted(made), context)
+        finally:
+            replica.send_signal(signal.SIGCONT)
+        assert (seen, target.get(key)) == (["stalled", 0], "v")

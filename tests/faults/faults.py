@@ -62,8 +62,10 @@ class Fault:
         if command and self.name in ("kill-deploy", "kill-both"):
             deployment.note("FAULT: kill the command")
             command.kill()
-        if self.name in ("none", "kill-deploy"):
-            return self.name + late * (self.name != "none"), 0
+        if self.name == "none" or (self.name == "kill-deploy" and not command):
+            return "none", 0
+        if self.name == "kill-deploy":
+            return self.name + late, 0
         role, port = self._victim(deployment, output)
         end = time.monotonic() + 10
         moves = deployment.sharded and "move slots" in work and self._wanted(deployment) == "target"

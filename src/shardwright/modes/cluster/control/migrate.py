@@ -42,6 +42,7 @@ from shardwright.modes.cluster.control.migrate_errors import (
     same_value,
     too_slow,
 )
+from shardwright.modes.cluster.control.replication_watch import ReplicationWatch
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
 from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
 from shardwright.ports import Addresses, Clock, Transport, Unordered
@@ -102,7 +103,9 @@ def migrate(
     new = set(without_slots)  # shared by all lanes
     lanes = [_Lane(moves, tuple(primaries), transport, login, BatchSize(most), new) for moves in by_source.values()]
     total = sum(len(step.slots) for moves in by_source.values() for step in moves)
+    watch = ReplicationWatch(transport, clock, progress)
     while active := [lane for lane in lanes if not lane.finished]:
+        watch.pause_while_stalled({end for lane in active for end in lane.ends})
         _exchange(_in_turn(active), transport, pace)
         done = sum(lane.moved for lane in lanes)
         progress(ProgressEvent(Moment.WAITING, "move slots", f"{sum(lane.keys for lane in lanes):,} keys", done, total))

@@ -1,0 +1,61 @@
+"""Pauses a key-by-key move while the replication link of a source or target has stalled.
+
+A moved key is a new write on the target, and a delete on the source. If the target dies before its replica has that
+write, the key is lost, however old it was. If the source dies, its replica keeps an outdated copy. Redis does not wait
+for replicas when slots move, so without a pause this could hit all keys that move until the link times out.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+
+from shardwright.model.progress import Moment, Progress, ProgressEvent
+from shardwright.model.seat import Seat
+from shardwright.model.wire import ReplyError, Silence
+from shardwright.ports import Clock, Transport
+from shardwright.server.replies import text_of
+
+PERIOD = 1.0
+"""Seconds between two looks."""
+STALLED = 3
+"""A link has stalled if its replica has not reported its offset for so many seconds. It does so every second."""
+LONGEST = 60.0
+"""Seconds for one pause: the default `repl-timeout`, after which a primary drops the link by itself."""
+TIMEOUT = 5.0
+"""Seconds for one exchange."""
+_LAG = re.compile(r"^slave\d+:.*\bstate=online\b.*\blag=(\d+)", re.MULTILINE)
+
+
+class ReplicationWatch:
+    """Watches the links of the primaries in one move. A link that outlasts a pause causes no further one."""
+
+    def __init__(self, transport: Transport, clock: Clock, progress: Progress) -> None:
+        self._transport, self._clock, self._progress = transport, clock, progress
+        self._looked = clock.now()
+        self._given_up: set[Seat] = set()
+
+    def pause_while_stalled(self, ends: Collection[Seat]) -> None:
+        """Return when no link of these primaries has stalled, or after `LONGEST`. Asks them once in a `PERIOD`."""
+        began = self._clock.now()
+        if began - self._looked < PERIOD:
+            return
+        while stalled := self._stalled({*ends} - self._given_up):
+            if self._clock.now() - began > LONGEST:
+                self._given_up.update(stalled)
+                break
+            detail = f"paused: a replica of {stalled[0]} has confirmed nothing for {STALLED} s"
+            self._progress(ProgressEvent(Moment.WAITING, "move slots", detail))
+            self._clock.sleep(PERIOD)
+        self._looked = self._clock.now()
+
+    def _stalled(self, primaries: Collection[Seat]) -> list[Seat]:
+        """The primaries with a stalled link. Empty if one does not answer: the move must notice that at once."""
+        answers = self._transport.ask(dict.fromkeys(sorted(primaries), (("INFO", "replication"),)), timeout=TIMEOUT)
+        stalled = []
+        for seat, answer in answers.items():
+            if isinstance(answer, Silence) or isinstance(answer[0], ReplyError):
+                return []
+            if any(int(lag) >= STALLED for lag in _LAG.findall(text_of(answer[0]))):
+                stalled.append(seat)
+        return stalled
