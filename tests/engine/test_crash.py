@@ -287,6 +287,20 @@ def test_the_flag_nofailover_is_no_failure(tmp_path: Path) -> None:
         assert made.lost() == 0
 
 
+def test_a_stop_hands_nothing_over_to_a_replica_that_lacks_keys(tmp_path):
+    with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
+        made.write(0, 500)
+        replica = made.client(3)
+        wait_for(lambda: replica.dbsize() == 500, "the replica has all keys")
+        replica.config_set("cluster-replica-no-failover", "yes")  # only a handover can promote it
+        replica.config_set("replica-read-only", "no")
+        replica.flushall()
+        assert "has other data than this server" in made.control("stop", 0).stderr
+        assert made.role(3) == "slave"
+        made.start(0)
+        assert made.lost() == 0
+
+
 def test_after_a_loss_of_power_everything_comes_up_by_itself(tmp_path: Path) -> None:
     """All are killed at once, and /run is empty."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:

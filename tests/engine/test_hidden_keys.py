@@ -18,6 +18,7 @@ from tests.kit.typed_lines import prints, succeeds
 from shardwright.errors import PlanError
 from shardwright.model.report import Finding
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.run import preview_plan
 
 pytestmark = pytest.mark.engine
 SLOT = key_slot(b"b")
@@ -86,6 +87,8 @@ def test_no_server_restarts_while_keys_are_hidden(tmp_path, binary):
         wanted = replace(made.topology, settings=(("appendonly", "yes"), ("tcp-backlog", "600")))
         supervisor = ServersSupervisor(made.servers, settings={"tcp-backlog": "600"})
         context = replace(made.context(), supervisor=supervisor)
+        with pytest.raises(PlanError, match="has 1 key that no client can reach"):
+            preview_plan(wanted, context)
         with pytest.raises(PlanError, match="has 1 key that no client can reach") as refused:
             converge(wanted, context)
         assert [made[n].info()["run_id"] for n in range(6)] == runs

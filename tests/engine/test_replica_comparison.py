@@ -1,6 +1,7 @@
 """Replicas are compared on real servers: each kind of difference is found, and none that is not there."""
 
 import json
+import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -288,6 +289,13 @@ def test_a_replica_that_differs_is_not_proved_backed_up_or_promoted_and_a_deploy
         primary.rename(key := next(iter(wanted)), f"{{{key}}}") and primary.rename(f"{{{key}}}", key)
         wait_for(lambda: damaged.info("stats")["unexpected_error_replies"] == 2, "the replica has failed to rename")
         assert verify(local) == (1, {replicas[0]: "replica-differs"})
+
+        if mode == "sentinel":
+            (guard,) = local.base.rglob("shardwright-guard")
+            port = str(damaged.info("replication")["master_port"])
+            stop = subprocess.run([guard, "handover", port], capture_output=True, text=True, timeout=120, check=False)
+            assert f":{replicas[0]} has other data than this server" in stop.stdout + stop.stderr
+            assert primary.role()[0] == "master"
 
         backup = local.shardwright("backup", "create", ".", "--to", "backups")
         assert backup.code == 0, backup

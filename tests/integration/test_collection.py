@@ -121,6 +121,9 @@ def test_each_variable_in_the_readme_of_a_role_is_accepted_as_its_parameter(plac
         "resume": True,
         "apt_lock_wait": 1,
         "keep": 1,
+        "keep_copies": 1,
+        "partial": True,
+        "deep": True,
         "kind": "kernel",
     }
     roles = []

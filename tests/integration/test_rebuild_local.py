@@ -211,6 +211,27 @@ def test_a_bad_backup_or_sentinels_stop_a_restore_of_lost_shards_before_the_host
 
 
 @pytest.mark.long
+def test_a_lost_shard_that_would_not_fit_is_refused_before_its_server_starts(tmp_path):
+    with claimed(tmp_path) as local:
+        del local.ports[3:]
+        spec = local.spec("settings: {cluster-node-timeout: 5000}").replace("replicas: 1", "replicas: 0")
+        local.write(spec)
+        assert local.run().proved
+        with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as cluster:
+            cluster.mset_nonatomic(dict.fromkeys(("a", "b", "c"), os.urandom(2_000_000)))
+        assert local.shardwright("backup", ".", "--to", "sets").code == 0
+        lose_a_shard(local)
+        running = local.servers()
+        local.write(spec.replace("5000}", "5000, proto-max-bulk-len: 1mb}"))
+        for dry in (["--dry"], []):
+            refused = local.shardwright(*COMMAND, "--allow", "loses-shard", *dry)
+            assert (refused.code, "[backup-does-not-fit]" in refused.err) == (4, True), refused
+        assert local.servers() == running
+        local.write(spec)
+        assert local.shardwright(*COMMAND, "--allow", "loses-shard").proved
+
+
+@pytest.mark.long
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("victim", ["tool", "server"])
 def test_a_kill_at_each_effect_serves_no_half_of_a_lost_shard(tmp_path: Path, victim: str) -> None:

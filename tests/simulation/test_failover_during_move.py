@@ -16,6 +16,7 @@ from tests.kit.strategies import topology
 from tests.kit.transports import Wrapping
 from tests.simulation.test_running_cluster import quick, running
 
+from shardwright.errors import PlanError
 from shardwright.model.plan import ForceFullResync
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
@@ -59,8 +60,29 @@ def test_a_primary_that_such_a_failover_left_empty_becomes_a_replica_with_all_ke
     assert any(parted for _, parted in found), "the source was never left behind: this says nothing"
 
 
-def run_elsewhere(after: float) -> tuple[tuple[str, ...], bool]:
-    """What is wrong once a deploy has repaired what it found, and whether a history had to be parted."""
+def test_an_emptied_primary_that_resynced_before_any_deploy_looked_is_copied_again():
+    """Redis can make it a replica by itself. It then claims to be in sync, without any key."""
+    emptied = 0
+    for after in MOMENTS:
+        cluster, keys, source = fail_over_during_move(after)
+        if source.owned or source.myself.replica:
+            continue
+        successor = next(cluster[seat] for seat in THREE.shards[1].members if cluster[seat] is not source)
+        cluster.transport().ask({source.seat: [("CLUSTER", "REPLICATE", successor.id)]}, timeout=1)
+        cluster.clock.sleep(5)
+        if source.store.values() == successor.store.values():
+            continue
+        emptied += source.copying.up
+        with pytest.raises(PlanError, match="recopies-replica"):
+            deploy(quick(THREE), cluster)
+        deploy(quick(THREE), cluster, allowed=("recopies-replica",))
+        cluster.clock.sleep(5)
+        assert (lost(cluster, keys), source.store.values()) == ([], successor.store.values())
+    assert emptied, "no replica was left without its keys: this says nothing"
+
+
+def fail_over_during_move(after):
+    """Somebody else moves slots. Returns the cluster, its keys, and the source of the move."""
     cluster = running(THREE)
     source, replica = ends(cluster)
     target = cluster[THREE.shards[0].members[0]]
@@ -75,6 +97,12 @@ def run_elsewhere(after: float) -> tuple[tuple[str, ...], bool]:
     cluster.clock.sleep(after)
     other.ask({target.seat: [("CLUSTER", "SETSLOT", slot, "NODE", target.id) for slot in free]}, timeout=1)
     cluster.clock.sleep(5)
+    return cluster, keys, source
+
+
+def run_elsewhere(after: float) -> tuple[tuple[str, ...], bool]:
+    """What is wrong once a deploy has repaired what it found, and whether a history had to be parted."""
+    cluster, keys, _ = fail_over_during_move(after)
     outcome, _ = deploy(replace(quick(THREE), even_primaries=True), cluster)
     cluster.clock.sleep(5)
     quotas = [problem for problem in judge(outcome.topology, cluster) if "slots, wanted" not in problem]

@@ -12,7 +12,8 @@ from operator import or_, sub
 
 from shardwright.app.backup.local_engine import keep_local_engine
 from shardwright.app.restore import keys as restore
-from shardwright.app.restore.preflight import require_running_fit
+from shardwright.app.restore.planned_servers import planned_rooms, planned_targets
+from shardwright.app.restore.preflight import require_copyable, require_fit, require_running_fit
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.control.restore_keys import HiddenKeyWriter, failed
@@ -28,6 +29,7 @@ from shardwright.model.plan import worded
 from shardwright.model.report import Finding, Severity
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet, slot_of
+from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.control.refill import Refill, plan_refill, refill
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
@@ -37,6 +39,28 @@ from shardwright.server.commands import FLUSH_ALL
 def announcement(source: SetReader) -> str:
     """Return what a dry run can say without the servers."""
     return f"would restore the lost shards from {source.folder}, made {source.backup.made}"
+
+
+def require_possible(session: Session, source: SetReader) -> None:
+    """Refuse a backup that the servers which do not run yet could not take. Those that run are asked later.
+
+    Raises:
+        ShardwrightError: see `require_fit`, `require_room` and `require_copyable`.
+    """
+    session.find_servers()
+    assert isinstance(session.mode, ClusterMode)
+    topology = session.mode.topology
+    with session.context() as context:
+        state = read_state(topology, context.transport)
+    followed = {node.primary_id for node in state.nodes.values()}
+    lost = [owner.slots for owner in state.strangers if owner.slots and owner.id not in followed]
+    missing = [seat for seat in topology.nodes if seat not in state.nodes]
+    shards = [ShardState("", slots, 0, seat, ()) for slots, seat in zip(lost, missing, strict=False)]
+    if snapshots := _snapshots_for(source, shards):
+        targets = planned_targets(session.environment, session.site.resources())
+        require_fit(source, snapshots, targets)
+        restore.require_room(session, snapshots, shards, planned_rooms(session.environment, {}))
+        require_copyable(session, source, snapshots, targets)
 
 
 def preview(session: Session, source: SetReader) -> None:

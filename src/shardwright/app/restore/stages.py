@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 
 from shardwright.app import deploy
 from shardwright.app.backup.chosen_set import chosen_set
@@ -31,7 +32,8 @@ def restore_stages(request: Request) -> tuple[Stage, ...]:
         case Into.LOST_SHARDS if request.dry:
             return (_choose_for_lost_shards, _preview_lost_shards)
         case Into.LOST_SHARDS:
-            return (_choose_for_lost_shards, deploy.take_lock, _remount, *deploy.INSTALL_AND_PROVE)
+            inspect, *changes = deploy.INSTALL_AND_PROVE
+            return (_choose_for_lost_shards, deploy.take_lock, _remount, inspect, _check_lost_shards, *changes)
         case _:
             return (_into_running,)
 
@@ -151,6 +153,12 @@ def _choose_for_lost_shards(session: Session) -> None:
     require_format(source, source.backup.shards, planned_targets(session.environment, {}))
 
 
+def _check_lost_shards(session: Session) -> None:
+    assert session.lost_from is not None
+    with suppress(ObservationError):  # pods are missing; they are asked when they run
+        lost_shards.require_possible(session, session.lost_from)
+
+
 def _preview_lost_shards(session: Session) -> None:
     from shardwright.app.plan import awaits_servers, preview_places
 
@@ -159,6 +167,7 @@ def _preview_lost_shards(session: Session) -> None:
     if not preview_places(session):
         return
     try:
+        lost_shards.require_possible(session, session.lost_from)
         lost_shards.preview(session, session.lost_from)
     except ObservationError as error:
         if not awaits_servers(session, error):

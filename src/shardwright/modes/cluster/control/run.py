@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ShardwrightError
-from shardwright.model.plan import Configure, Phase, Plan, Until, steps_of, worded
+from shardwright.model.plan import Configure, Phase, Plan, Restart, Until, steps_of, worded
 from shardwright.model.price import Price
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.report import Finding, Report, Severity
@@ -17,7 +17,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import Outcome, converge
-from shardwright.modes.cluster.control.hidden_keys import hidden_keys
+from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
@@ -127,6 +127,9 @@ def _foreseen(
     else:
         fitted, known = restart_needs(fitted, state, context.supervisor, transport)
         made = plan(fitted, known.add(fitted, state) if context.restarts else state)
+    moves = any(phase.until in (Until.MOVED, Until.CLOSED) for phase in made.phases)  # they may bring hidden keys back
+    if not moves and any(isinstance(step, Restart) for step in made.steps):
+        refuse_restart_with_hidden_keys(state, transport)
     before, after = around
     seats = _all_seats(topology)
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
