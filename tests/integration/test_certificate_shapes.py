@@ -157,8 +157,9 @@ class Site(Local):
     def assert_served(self) -> None:
         """A client that trusts only the root accepts every server and Sentinel, and gets the current chain."""
         chain = self.chain()
+        client = (self.issued / "chain.crt", self.key) if self.shape.auth_clients == "yes" else None
         for port in (*self.ports, *self.sentinels):
-            assert served_chain(port, self.root, self.shape.hostname)[: len(chain)] == chain
+            assert served_chain(port, self.root, self.shape.hostname, client)[: len(chain)] == chain
 
 
 @contextmanager

@@ -42,11 +42,15 @@ def served_certificate(port: int, ca: Path, address: str = "127.0.0.1", name: st
     return openssl("x509", text=openssl("s_client", "-connect", f"{address}:{port}", *trust))
 
 
-def served_chain(port: int, ca: Path, name: str = "") -> list[str]:
-    """All certificates that the server on a port of this machine presents. They must be valid for `name` or 127.0.0.1."""
+def served_chain(port: int, ca: Path, name: str = "", client: tuple[Path, Path] | None = None) -> list[str]:
+    """All certificates that the server on a port of this machine presents. They must be valid for `name` or 127.0.0.1.
+
+    `client` is a chain and its key, for servers that demand a certificate.
+    """
     known = ["-verify_hostname", name] if name else ["-verify_ip", "127.0.0.1"]
     trust = ["-CAfile", ca, "-verify_return_error", *known]
-    output = openssl("s_client", "-showcerts", "-connect", f"127.0.0.1:{port}", *trust)
+    own = ["-cert", client[0], "-cert_chain", client[0], "-key", client[1]] if client else []
+    output = openssl("s_client", "-showcerts", "-connect", f"127.0.0.1:{port}", *trust, *own)
     return re.findall(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\n", output, re.DOTALL)
 
 
