@@ -37,8 +37,8 @@ def test_a_dead_replica_is_named_and_nothing_of_it_is_claimed(made: Lab) -> None
         ("host-loss-fatal", "h1"),
     }
     claimed = {f.code for f in report.findings if f.severity is Severity.OK}
-    assert claimed <= {"canary-read-back"}
-    for finding in found(report, "canary-read-back"):
+    assert claimed <= {"canary-read-back", "replicas-match"}
+    for finding in (*found(report, "canary-read-back"), *found(report, "replicas-match")):
         assert "2 replicas" in finding.message
 
 

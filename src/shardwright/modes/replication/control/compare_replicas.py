@@ -64,7 +64,7 @@ def replica_findings(name: str, links: Links, context: WaitContext, *, deep: boo
     if findings or not results:
         return findings
     keys = count(sum(result.sample.read for result in results), "key")
-    text = f"{count(len(results), 'replica')} match: key counts in each database, a sample of {keys}, and no failed commands"
+    text = f"no difference on {count(len(results), 'replica')}: in key counts, a sample of {keys}, or failed commands"
     return [Finding("replicas-match", Severity.OK, name, text)]
 
 
