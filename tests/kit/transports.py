@@ -16,7 +16,12 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Silence
 from shardwright.ports import Transport
 
-_PLAIN_READS = frozenset({"INFO", "READONLY", "GET", "MEMORY", "DUMP", "DBSIZE", "MULTI", "EXEC"})
+_PLAIN_READS = frozenset(
+    {
+        *("INFO", "READONLY", "GET", "MEMORY", "DUMP", "DBSIZE", "MULTI", "EXEC"),
+        *("SELECT", "SCAN", "EVAL_RO", "WATCH", "UNWATCH", "TIME"),
+    }
+)
 _READS = frozenset(
     {
         ("CLUSTER", "MYID"),
@@ -28,6 +33,7 @@ _READS = frozenset(
         ("CLUSTER", "GETSLOTMIGRATIONS"),
         ("CONFIG", "GET"),
         ("ACL", "LIST"),
+        ("CLIENT", "NO-TOUCH"),
     }
 )
 Look = Callable[[list[tuple[str, ...]]], None]
