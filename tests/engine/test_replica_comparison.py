@@ -125,6 +125,14 @@ def test_each_kind_of_difference_is_named(tmp_path, binary):
             pair.refill()
 
 
+def test_a_missing_key_does_not_hide_an_extra_one(tmp_path):
+    with pair_of(tmp_path, None, None) as pair:
+        pair.replica.rename("plain", "moved")
+        assert pair.compare().message.endswith(
+            "'plain' in database 3 is missing; 'moved' in database 3 is only on the replica"
+        )
+
+
 def test_ttls_of_fields_are_compared_and_keys_are_not_touched(tmp_path):
     with pair_of(tmp_path, None, None) as pair:
         wait_for(lambda: pair.primary.object("idletime", "plain") >= 2, "the key is idle")

@@ -28,6 +28,7 @@ from shardwright.server.replies import number, parse_fields, text_of
 BATCH = 200
 """Keys or elements in one command."""
 STRING_PIECE = 256 * 1024
+COUNT_TRIES = 20
 SECOND_LOOK = 0.5
 """Seconds before a difference is confirmed again. Fields of hashes expire by each server's own clock."""
 _REPLICATION: Command = ("INFO", "replication")
@@ -85,9 +86,14 @@ class KeyComparison:
         self.total = loads[0].keys
         for database in sorted({database for load in loads for database in load.databases}):
             self._database = database
+            found = 0
             for keys in self._scan(self.primary, "SCAN"):
-                yield from self._compare(keys)
+                for difference in self._compare(keys):
+                    found += 1
+                    yield difference
                 on_progress()
+            if not (found or self.changing or self.unreadable) and self._has_as_many_keys():
+                continue  # it has all keys of the primary, so it has no others
             for keys in self._scan(self.replica, "SCAN"):
                 yield from self._find_extra(keys)
                 on_progress()
@@ -119,6 +125,16 @@ class KeyComparison:
                     yield Difference(self._database, key, how)
             self.read += len(lines)
             keys = keys[len(lines) :]
+
+    def _has_as_many_keys(self) -> bool:
+        """Whether both servers count as many keys at the same offset. False if clients write too fast to see that."""
+        for _ in range(COUNT_TRIES):
+            replies = self._on_both(("INFO", "replication", "keyspace"))
+            primary, replica = (parse_fields(text_of(reply)) for reply in replies)
+            if number(primary, "master_repl_offset") == number(replica, "slave_repl_offset"):
+                wanted, found = (ServerLoad.of(info).databases.get(self._database, 0) for info in (primary, replica))
+                return wanted == found
+        return False
 
     def _find_extra(self, keys: list[bytes]) -> Iterator[Difference]:
         while keys:
