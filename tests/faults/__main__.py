@@ -71,6 +71,8 @@ def main():
             sys.exit(f"the test needs namespaces of its own: {reason}")
         sandbox.enter()
     prefix = f"faults-{options.engine}-{options.mode}-{options.seed}-"
+    if options.logs:
+        Path(options.logs).mkdir(parents=True, exist_ok=True)
     options.directory = Path(tempfile.mkdtemp(prefix=prefix, dir=options.logs)).resolve()
     options.programs = {name: engines.install_redis(path, options.directory / name) for name, path in programs.items()}
     sandbox.prepare(options.directory)

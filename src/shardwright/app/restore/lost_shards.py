@@ -57,9 +57,10 @@ def require_possible(session: Session, source: SetReader) -> None:
     missing = [seat for seat in topology.nodes if seat not in state.nodes]
     shards = [ShardState("", slots, 0, seat, ()) for slots, seat in zip(lost, missing, strict=False)]
     if snapshots := _snapshots_for(source, shards):
-        targets = planned_targets(session.environment, session.site.resources())
+        hosts = session.site.resources()
+        targets = planned_targets(session.environment, hosts)
         require_fit(source, snapshots, targets)
-        restore.require_room(session, snapshots, shards, planned_rooms(session.environment, {}))
+        restore.require_room(session, snapshots, shards, planned_rooms(session.environment, hosts))
         require_copyable(session, source, snapshots, targets)
 
 
