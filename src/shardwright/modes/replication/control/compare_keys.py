@@ -230,8 +230,7 @@ class KeyComparison:
         end = self.clock.now() + self.timeout
         while True:
             replica = self._info(self.replica, _REPLICATION)
-            linked = replica.get("master_link_status") == "up" and primary.get("role") == "master"
-            if not linked or replica.get("master_replid") != primary.get("master_replid"):
+            if not follows(replica, primary):
                 raise ComparisonError("it does not follow that primary any more")
             lag = number(primary, "master_repl_offset") - number(replica, "slave_repl_offset")
             if lag <= 0:
@@ -284,6 +283,12 @@ class KeyComparison:
             if isinstance(selected, ReplyError):
                 raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
         return dict(replies)
+
+
+def follows(replica: Mapping[str, str], primary: Mapping[str, str]) -> bool:
+    """Whether the replica is linked and has the history of that primary, by the fields of their `INFO replication`."""
+    linked = replica.get("master_link_status") == "up" and primary.get("role") == "master"
+    return linked and replica.get("master_replid") == primary.get("master_replid")
 
 
 def _bytes(reply: Reply) -> bytes:

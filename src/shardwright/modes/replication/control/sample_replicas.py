@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
+from shardwright.modes.replication.control.compare_keys import follows
 from shardwright.modes.replication.control.key_digests import AFTER, BEFORE, UNREADABLE, summaries
 from shardwright.modes.replication.key_counts import is_unexplained
 from shardwright.ports import Transport
@@ -78,18 +79,13 @@ def count_keys(links: Links, transport: Transport) -> tuple[dict[Seat, Sample], 
         errors = [reply for reply in (replies[primary], replies[replica]) if isinstance(reply, ReplyError)]
         if errors:
             samples[replica] = Sample(errors[0].message)
-        elif not _follows(infos[replica], infos[primary]):
+        elif not follows(infos[replica], infos[primary]):
             samples[replica] = Sample(f"it does not follow {primary} any more")
         else:
             failed = number(infos[replica], "unexpected_error_replies")
             samples[replica] = Sample(errors=failed, counts=_unequal_counts(infos[primary], infos[replica]))
             databases[primary] = tuple(ServerLoad.of(infos[primary]).databases)
     return samples, databases
-
-
-def _follows(replica: Mapping[str, str], primary: Mapping[str, str]) -> bool:
-    linked = replica.get("master_link_status") == "up" and primary.get("role") == "master"
-    return linked and replica.get("master_replid") == primary.get("master_replid")
 
 
 def _unequal_counts(primary: Mapping[str, str], replica: Mapping[str, str]) -> Counts:
