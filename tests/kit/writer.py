@@ -1,6 +1,7 @@
 """A client in its own process that writes and reads while a test changes the cluster.
 
     python -m tests.kit.writer PORT HOST [CA]            # any node of a cluster; with a CA file, it uses TLS
+    python -m tests.kit.writer PORT HOST CA -            # a single server
     python -m tests.kit.writer PORT,PORT HOST CA NAME    # Sentinels, and their name for the primary
 
 Every write has its own key. The writer stops at a line on standard input, and prints the results as JSON. It does not
@@ -27,6 +28,8 @@ from redis.retry import Retry
 from redis.sentinel import Sentinel
 
 PASSWORD = "SHARDWRIGHT_TEST_WRITER"
+SINGLE = "-"
+"""Stands for the name of the primary if the port is that of a single server."""
 ROOT = Path(__file__).resolve().parents[2]
 
 
@@ -57,7 +60,7 @@ def writing(
 ) -> Iterator[Told]:
     """Write until the context ends.
 
-    Only then are the results complete. With `name`, the ports are those of Sentinels.
+    Only then are the results complete. With `name`, the ports are those of Sentinels; but see `SINGLE`.
     """
     told = Told()
     ports = ",".join(map(str, [port] if isinstance(port, int) else port))
@@ -83,6 +86,8 @@ def client_of(ports: str, password: str | None, host: str, ca: str, name: str) -
         return redis.RedisCluster.from_url(url, password=password, decode_responses=True)
     given = {"password": password, "socket_timeout": 5, "retry": Retry(NoBackoff(), 0)}
     given |= {"ssl": True, "ssl_ca_certs": ca} if ca else {}
+    if name == SINGLE:
+        return redis.Redis(host, int(ports), decode_responses=True, **given)
     sentinels = Sentinel([(host, int(port)) for port in ports.split(",")], sentinel_kwargs=given, **given)
     return sentinels.master_for(name, decode_responses=True)
 

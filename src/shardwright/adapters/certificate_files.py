@@ -163,8 +163,10 @@ def _hint(spec: ClusterSpec, host: HostSpec, fault: Fault) -> str:
     """Return the hint of a fault. If a certificate lacks the host's address, say what works without it."""
     if not fault.hint.endswith(f"IP:{host.address}"):
         return fault.hint
-    if not spec.mode.sharded:
+    if spec.sentinel is not None:
         return f"{fault.hint}; Sentinels send clients to addresses, so a hostname is not enough"
+    if not spec.mode.sharded:
+        return fault.hint
     return (
         f"{fault.hint}; or give each host a hostname, and write  cluster-preferred-endpoint-type: hostname  in settings"
     )

@@ -20,6 +20,7 @@ LOSES_SHARD = "loses-shard"
 _LATER_IMPORTS = {
     Mode.CLUSTER: ("shardwright.modes.cluster.control.run", "shardwright.adapters.resp"),
     Mode.SENTINEL: ("shardwright.adapters.resp",),
+    Mode.STANDALONE: ("shardwright.adapters.resp",),
 }
 """Large modules that the stages after `inspect` import on first use."""
 

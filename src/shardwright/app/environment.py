@@ -95,7 +95,7 @@ class Environment:
         match self.spec.mode:
             case spec_model.Mode.CLUSTER:
                 return ClusterMode.of(self.spec, seats)
-            case spec_model.Mode.SENTINEL:
+            case spec_model.Mode.SENTINEL | spec_model.Mode.STANDALONE:
                 from shardwright.modes.sentinel.mode import SentinelMode  # clusters don't need its imports
 
                 return SentinelMode.of(self.spec, seats)

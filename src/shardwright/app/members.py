@@ -93,7 +93,7 @@ def parse_members(output: Sequence[str]) -> Members:
     if "unknown" in fields or "mode" not in fields:
         return no_members("unknown", fields.get("unknown", "the host gave no report"))
     mode, _, primary_name = fields["mode"].partition(" ")
-    result = _of_sentinels(answers) if mode == "sentinel" else _of_nodes(answers)
+    result = {"sentinel": _of_sentinels, "standalone": _of_server}.get(mode, _of_nodes)(answers)
     result.update({"mode": mode, "tls": fields.get("tls") == "yes", "primary_name": primary_name or None})
     return result
 
@@ -130,6 +130,18 @@ def _node_members(asked: str, myself: PeerView, peers: Sequence[PeerView]) -> li
         member["slots"] = [[part.first, part.last] for part in node.slots.ranges()]
         members.append(member)
     return members
+
+
+def _of_server(answers: Answers) -> Members:
+    """The view of a standalone server."""
+    for place, lines in answers.items():
+        try:
+            primary = parse_fields(text_of(_replies(lines, 1)[0])).get("role") == "master"
+        except Unreadable:
+            continue
+        member = _member(place, "primary" if primary else "replica", True)
+        return _judged([member], [], outage="" if primary else f"{member['endpoint']} is a replica")
+    return _unanswered(answers, "server")
 
 
 def _of_sentinels(answers: Answers) -> Members:

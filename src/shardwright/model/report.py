@@ -75,6 +75,7 @@ class Report:
         elsewhere: slots that belong to servers outside all shards.
         spares: servers outside all shards.
         sentinels: number of Sentinels that answered; None in a cluster.
+        standalone: whether it is about a single server, without replicas and Sentinels.
     """
 
     cluster: str
@@ -85,6 +86,7 @@ class Report:
     elsewhere: SlotSet = SlotSet()
     spares: tuple[MemberRow, ...] = ()
     sentinels: int | None = None
+    standalone: bool = False
 
     def worded(self, wording: Wording) -> Report:
         """Return the report with its hints in the words of a front end."""

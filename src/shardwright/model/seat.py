@@ -26,6 +26,7 @@ class Seat:
         leaving: whether its host is to be emptied.
         shard: shard that the platform assigned to it; empty if placement decides.
         redirects: whether it stays in the cluster without slots, to redirect clients that know only its address.
+        serverless: whether it has only a Sentinel, and no server.
     """
 
     name: str
@@ -35,6 +36,7 @@ class Seat:
     leaving: bool = False
     shard: str = ""
     redirects: bool = False
+    serverless: bool = False
 
     @property
     def domains(self) -> tuple[str, str, str]:

@@ -128,6 +128,8 @@ def _facts(report: Report, run: RunRecord) -> list[dict[str, str]]:
     }
     shards = {"name": "Shards", "value": f"{len(report.shards):,}", "of": "", "kind": ""}
     sentinels = {"name": "Sentinels", "value": f"{report.sentinels or 0:,}", "of": "", "kind": ""}
+    if report.standalone:
+        sentinels |= {"name": "Failover", "value": "none"}
     return [
         *([slots, shards] if report.slots_wanted else [sentinels]),
         {"name": "Nodes", "value": f"{len(rows):,}", "of": where, "kind": ""},

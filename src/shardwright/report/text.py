@@ -85,6 +85,8 @@ def _tells(finding: Finding, warning: str) -> bool:
 
 def counts_text(report: Report, noun: str = "node") -> str:
     """``3 shards, 6 nodes, 16,384 of 16,384 slots served``, or ``1 primary, 2 replicas, 3 Sentinels``."""
+    if report.standalone:
+        return "1 server, no failover"
     if report.sentinels is not None:
         primaries = sum(shard.primary is not None for shard in report.shards)
         replicas = len(members(report)) - primaries

@@ -133,7 +133,7 @@ def _shards(draft: Draft) -> None:
     if shards is not None and shards < 3 and draft.sharded:
         hint = "of 2 primaries no majority is left when one fails, so no replica could ever take over"
         draft.refuse("too-few-shards", ("shards",), f"have {shards}", "need at least 3 (a majority of primaries)", hint)
-    if replicas == 0:
+    if replicas == 0 and draft.sharded:
         hint = "any host that fails takes its slots with it; write  replicas: 1"
         draft.warn("no-replicas", ("replicas",), "0 replicas", "at least 1 replica of each shard", hint)
     if shards is not None and replicas is not None and engine is not None:

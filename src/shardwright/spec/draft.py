@@ -181,9 +181,19 @@ class Draft:
         return bool(self.sections.get("mode") == Mode.SENTINEL)
 
     @property
+    def standalone(self) -> bool:
+        """Whether the deployment is a single server."""
+        return bool(self.sections.get("mode") == Mode.STANDALONE)
+
+    @property
+    def mode(self) -> Mode:
+        """The mode; the default if `mode` is invalid."""
+        return Mode(self.sections.get("mode") or Mode.CLUSTER)
+
+    @property
     def sharded(self) -> bool:
         """See `Mode.sharded`; also true if `mode` is invalid."""
-        return Mode(self.sections.get("mode") or Mode.CLUSTER).sharded
+        return self.mode.sharded
 
     def given(self, name: str) -> bool:
         """Whether the file has the top-level field `name`."""

@@ -55,8 +55,8 @@ def check(draft: Draft, kubernetes: KubernetesSection) -> None:
         hint = "finish the adoption first: the old pods have no address for clients outside"
         draft.refuse("expose-conflict", AT, "expose and adopt", "one of them", hint, key=True)
     _protection(draft, expose)
-    if draft.with_sentinels:
-        _proxy(draft, expose)
+    if not draft.sharded:
+        _one_service(draft, expose)
     else:
         _redirections(draft, expose)
     if expose.type is ServiceType.NODE_PORT:
@@ -94,13 +94,14 @@ def _is_limited(ranges: tuple[str, ...]) -> bool:
     return bool(ranges) and all(n.prefixlen for n in fours) and all(n.prefixlen for n in sixes)
 
 
-def _proxy(draft: Draft, expose: Expose) -> None:
-    if not draft.given("haproxy"):
+def _one_service(draft: Draft, expose: Expose) -> None:
+    """Without shards, one Service leads to haproxy, or to the only server."""
+    if draft.with_sentinels and not draft.given("haproxy"):
         found = "mode: sentinel without haproxy"
         hint = "add haproxy: Sentinels give all clients the same address, which exists only inside Kubernetes"
         draft.refuse("expose-unsupported", AT, found, "haproxy, to which clients outside connect", hint, key=True)
     if POD in expose.hostname:
-        hint = "with Sentinels, there is one Service for all pods"
+        hint = f"with mode: {draft.mode}, there is one Service for all pods"
         draft.refuse("expose-conflict", (*AT, "hostname"), expose.hostname, f"a name without {POD}", hint)
 
 

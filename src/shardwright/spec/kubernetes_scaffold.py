@@ -4,13 +4,23 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from shardwright.spec.model import Mode
 from shardwright.spec.scaffold import VARIABLE, head_lines, scalar, write_checked
 
 IMAGES = {"valkey": "docker.io/valkey/valkey:9.1", "redis": "docker.io/library/redis:8.8"}
 
 
 def write_kubernetes_environment(
-    directory: Path, name: str, *, engine: str, image: str, namespace: str, shards: int, replicas: int, force: bool
+    directory: Path,
+    name: str,
+    *,
+    engine: str,
+    image: str,
+    namespace: str,
+    shards: int,
+    replicas: int,
+    force: bool,
+    mode: Mode = Mode.CLUSTER,
 ) -> tuple[Path, Path]:
     """Writes `directory`/`name`/cluster.yml and inventory.py, and returns their paths.
 
@@ -21,7 +31,7 @@ def write_kubernetes_environment(
     """
     image = image or IMAGES.get(engine, "")
     lines = [
-        *head_lines(name, engine, shards, replicas),
+        *head_lines(name, engine, shards, replicas, mode),
         "spread: host # none, host or zone: no two members of a shard share one",
         "",
         "platform: kubernetes",

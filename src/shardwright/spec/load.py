@@ -14,7 +14,7 @@ from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec import checks, kubernetes, mappings, sentinel, sidecar_checks, storage, tls, users
+from shardwright.spec import checks, kubernetes, mappings, sentinel, sidecar_checks, standalone, storage, tls, users
 from shardwright.spec import security as spec_security
 from shardwright.spec.draft import Draft, FindHosts, draft
 from shardwright.spec.model import (
@@ -116,11 +116,13 @@ def loads(
     named: tuple[UserSpec, ...] = ()
     if made.sections or made.hosts:
         sentinel.settle(made)
+        standalone.settle(made)
         checks.check(made)
         storage.check(made)
         kubernetes.check(made)
         tls.check(made)
         sentinel.check(made)
+        standalone.check(made)
         sidecar_checks.check(made)
         known = (os.environ if env is None else env) if passwords else None
         if read_secret is not None and not made.problems and (pods := kubernetes.section_of(made)):
@@ -190,4 +192,5 @@ def _host(made: Draft, host: HostSection) -> HostSpec:
         leaving=host.leaving,
         hostname=host.hostname,
         sentinel=isinstance(host, InventoryHostSection) and host.sentinel,
+        serverless_ports=sentinel.serverless_ports(made, host),
     )

@@ -32,10 +32,11 @@ class Product(StrEnum):
 
 
 class Mode(StrEnum):
-    """What the servers form: a cluster with hash slots, or one primary watched by Sentinels."""
+    """What the servers form: a cluster with hash slots, one primary watched by Sentinels, or a single server."""
 
     CLUSTER = "cluster"
     SENTINEL = "sentinel"
+    STANDALONE = "standalone"
 
     @property
     def sharded(self) -> bool:
@@ -124,6 +125,8 @@ class HostSpec:
     hostname: str = ""
     sentinel: bool = False
     """Whether the inventory asks for a Sentinel on this host."""
+    serverless_ports: tuple[int, ...] = ()
+    """The ports of its seats that have a Sentinel, but no server. Nothing listens on these ports themselves."""
 
     @property
     def paths(self) -> tuple[tuple[str, str, str], ...]:

@@ -17,7 +17,7 @@ from shardwright.errors import Problem, SpecError
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
 from shardwright.spec.memory_room import fitting_maxmemory
-from shardwright.spec.model import Domain
+from shardwright.spec.model import Domain, Mode
 from shardwright.spec.names import LOCAL
 from shardwright.spec.scalars import read_plain
 
@@ -57,6 +57,7 @@ def write_environment(
     replicas: int = 1,
     memory: int = 0,
     force: bool = False,
+    mode: Mode = Mode.CLUSTER,
 ) -> tuple[Path, Path]:
     """Writes `directory`/`name`/cluster.yml and inventory.py.
 
@@ -69,6 +70,7 @@ def write_environment(
         replicas: number of replicas of each shard.
         memory: memory of this machine in bytes, for a cluster on it; 0 if unknown.
         force: whether to overwrite existing files.
+        mode: what the servers form. Other modes than a cluster need `shards` 1.
 
     Returns:
         The paths of cluster.yml and inventory.py.
@@ -76,7 +78,9 @@ def write_environment(
     Raises:
         SpecError: ``environment-exists``, ``host-malformed``, or the problems that `load` finds in the new file.
     """
-    text = environment_text(name, engine=engine, hosts=hosts, shards=shards, replicas=replicas, memory=memory)
+    text = environment_text(
+        name, engine=engine, hosts=hosts, shards=shards, replicas=replicas, memory=memory, mode=mode
+    )
     return write_checked(directory, name, text, force=force)
 
 
@@ -114,26 +118,37 @@ def write_pair(home: Path, text: str) -> tuple[Path, Path]:
 
 
 def environment_text(
-    name: str, *, engine: str, hosts: Sequence[str | FoundHost], shards: int, replicas: int, memory: int = 0
+    name: str,
+    *,
+    engine: str,
+    hosts: Sequence[str | FoundHost],
+    shards: int,
+    replicas: int,
+    memory: int = 0,
+    mode: Mode = Mode.CLUSTER,
 ) -> str:
     """The text of a commented cluster.yml, not yet checked.
 
     Raises:
         SpecError: ``host-malformed``.
     """
-    body = _remote(_parsed(hosts), shards, replicas) if hosts else _local(name, shards * (1 + replicas), memory)
-    return "\n".join([*head_lines(name, engine, shards, replicas), *body]) + "\n"
+    body = _remote(_parsed(hosts), shards, replicas, mode) if hosts else _local(name, shards * (1 + replicas), memory)
+    return "\n".join([*head_lines(name, engine, shards, replicas, mode), *body]) + "\n"
 
 
-def head_lines(name: str, engine: str, shards: int, replicas: int) -> list[str]:
+def head_lines(name: str, engine: str, shards: int, replicas: int, mode: Mode) -> list[str]:
     """The first lines of a new cluster.yml, on any platform."""
+    size = {
+        Mode.CLUSTER: [f"shards: {shards} # at least 3", f"replicas: {replicas} # of each shard"],
+        Mode.SENTINEL: ["mode: sentinel # one primary, replicas and Sentinels", f"replicas: {replicas}"],
+        Mode.STANDALONE: ["mode: standalone # one server, no failover; a deploy can change it to sentinel later"],
+    }
     return [
         "# What this cluster should be; shardwright explain spec  describes every field.",
         f"#   shardwright deploy {scalar(name)}",
         f"name: {scalar(name)}",
         f"engine: {scalar(engine)} # redis, valkey or bundled; with a version: {{product: valkey, version: '>=8.0,<10'}}",
-        f"shards: {shards} # at least 3",
-        f"replicas: {replicas} # of each shard",
+        *size[mode],
     ]
 
 
@@ -153,20 +168,26 @@ def _parsed(hosts: Sequence[str | FoundHost]) -> list[FoundHost]:
     return found
 
 
-def _remote(hosts: list[FoundHost], shards: int, replicas: int) -> list[str]:
+def _remote(hosts: list[FoundHost], shards: int, replicas: int, mode: Mode) -> list[str]:
     wanted = shards * (1 + replicas)
     each = max(1, -(-wanted // len(hosts)))
     common = _common_ssh(hosts)
     rows = []
-    for host in hosts:
+    for number, host in enumerate(hosts):
+        # With Sentinels, there are no spare servers: further hosts get only a Sentinel.
+        instances = len(range(number, wanted, len(hosts))) if mode is Mode.SENTINEL else each
         fields = {"name": host.name, "address": host.address, "zone": host.zone, "connect": host.connect}
         row = ", ".join(f"{key}: {scalar(value)}" for key, value in fields.items() if value)
         own = {key: value for key, value in host.ssh.items() if common.get(key) != value}
         row += f", ssh: {_ssh(own)}" if own else ""
-        rows.append(f"  - {{{row}}}" if each == 1 else f"  - {{{row}, instances: {each}}}")
+        rows.append(f"  - {{{row}}}" if instances == 1 else f"  - {{{row}, instances: {instances}}}")
+    other_ports = {Mode.CLUSTER: "; the bus port is 10000 higher", Mode.SENTINEL: "; a Sentinel's is 20000 higher"}
+    spread = _spread(hosts if mode.sharded else hosts[:wanted], each, shards, wanted)
+    if spread == Domain.ZONE and not all(host.zone for host in hosts):
+        spread = Domain.HOST.value
     return [
-        f"spread: {_spread(hosts, each, shards, wanted)} # none, host, rack or zone: no two members of a shard share one",
-        f"port: {FIRST_PORT} # first client port on each host; the bus port is 10000 higher",
+        f"spread: {spread} # none, host, rack or zone: no two members of a shard share one",
+        f"port: {FIRST_PORT} # first client port on each host{other_ports.get(mode, '')}",
         "",
         f"ssh: {_ssh(common)} # sudo without a password",
         "",

@@ -92,8 +92,8 @@ class HostSection(Section):
     hostname: Annotated[str, AfterValidator(names.host_name)] = Field(default="", description="its name for clients")
     zone: DomainText = Field(default="", description="name of its zone")
     rack: DomainText = Field(default="", description="name of its rack")
-    instances: Annotated[int, _between(1, 256, "instances-out-of-range", "servers")] = Field(
-        default=1, description="servers on it"
+    instances: Annotated[int, _between(0, 256, "instances-out-of-range", "servers")] = Field(
+        default=1, description="servers on it; 0 for only a Sentinel"
     )
     ports: list[Port] = Field(default=[], description="client ports, instead of instances")
     connect: Annotated[str, AfterValidator(names.connect_name)] = Field(default="", description="its address for ssh")
@@ -314,7 +314,9 @@ class SpecSection(Section):
     """All of `cluster.yml`. The loader validates each field separately and never creates this class."""
 
     name: Annotated[str, AfterValidator(names.cluster_name)] = Field(description="the cluster's name")
-    mode: Annotated[str, AfterValidator(word(Mode))] = Field(default="cluster", description="cluster or sentinel")
+    mode: Annotated[str, AfterValidator(word(Mode))] = Field(
+        default="cluster", description="cluster, sentinel or standalone"
+    )
     platform: Annotated[str, AfterValidator(word(Platform))] = Field(default="hosts", description="hosts or kubernetes")
     engine: EngineSection = Field(description="redis, valkey or bundled")
     shards: Annotated[int, _between(0, 2_000, "shards-out-of-range", "shards")] = Field(

@@ -8,7 +8,7 @@ from __future__ import annotations
 from shardwright.spec.checks import all_local, ports_of
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import SentinelSpec, ServiceManager
-from shardwright.spec.schema import KubernetesSection, SentinelSection
+from shardwright.spec.schema import HostSection, KubernetesSection, SentinelSection
 
 PORT_DISTANCE = 20_000
 """Distance from a server's port to the port of the Sentinel next to it: usually 6379 and 26379."""
@@ -42,7 +42,13 @@ def check(draft: Draft) -> None:
     if not draft.with_sentinels:
         if draft.given("sentinel"):
             wanted = "mode: sentinel"
-            draft.refuse("mode-unlike", ("sentinel",), "mode: cluster", wanted, f"write  {wanted}", key=True)
+            draft.refuse("mode-unlike", ("sentinel",), f"mode: {draft.mode}", wanted, f"write  {wanted}", key=True)
+        for index, host in draft.hosts:
+            if not host.instances and "mode" in draft.sections:
+                hint = "a host without a server runs a Sentinel, which needs  mode: sentinel"
+                draft.refuse(
+                    "instances-out-of-range", ("hosts", index, "instances"), "0", "from 1 to 256 servers", hint
+                )
         return
     for name, reason in MEANINGLESS.items():
         if draft.given(name):
@@ -70,6 +76,33 @@ def section_of(draft: Draft) -> SentinelSpec | None:
     )
 
 
+def serverless_ports(draft: Draft, host: HostSection) -> tuple[int, ...]:
+    """The ports of the seats on `host` that have only a Sentinel.
+
+    A host without servers has one. With two servers and no such host, the third Sentinel runs on the last host, because
+    the first one starts with the primary. A host that leaves may have been the last one.
+    """
+    first = draft.number("port")
+    if not draft.with_sentinels or first is None:
+        return ()
+    if not host.instances:
+        return (first,)
+    if _lacks_third_host(draft) and (host.leaving or [host] == _staying(draft)[-1:]):
+        return (max(ports_of(draft, host)) + 1,)
+    return ()
+
+
+def _staying(draft: Draft) -> list[HostSection]:
+    return [host for _, host in draft.hosts if not host.leaving]
+
+
+def _lacks_third_host(draft: Draft) -> bool:
+    """Whether three Sentinels must share the hosts of two servers."""
+    section = draft.get("sentinel", SentinelSection)
+    smallest = draft.number("replicas") == 1 and section is not None and section.count == 3
+    return smallest and all(host.instances for host in _staying(draft))
+
+
 def _majority(section: SentinelSection) -> int:
     return section.count // 2 + 1
 
@@ -84,23 +117,47 @@ def _settings(draft: Draft) -> None:
             hint = "remove it: Sentinels promote no replica with 0, and a planned failover needs 1"
             draft.refuse("priority-too-low", ("settings", name), f"{name} {value}", "at least 2", hint)
         if name.lower() in ("min-replicas-to-write", "min-slaves-to-write") and value == "0":
+            if draft.number("replicas") == 1:  # it is the default then
+                continue
             hint = "a primary that is cut off would accept writes until the network is back, and then lose them"
             draft.warn("loss-unbounded", ("settings", name), f"{name} 0", "at least 1, the default", hint)
 
 
 def _numbers(draft: Draft, section: SentinelSection) -> None:
-    """Checks for an odd number of Sentinels, a server for each, and a quorum of more than half of them."""
+    """Checks for an odd number of Sentinels, a place for each, and a quorum of more than half of them."""
     count, replicas = section.count, draft.number("replicas")
     if count % 2 == 0:
         hint = f"{count} survive the loss of no more Sentinels than {count - 1} do"
         draft.refuse("sentinels-even", ("sentinel", "count"), str(count), "an odd number, at least 3", hint)
-    elif replicas is not None and count > 1 + replicas:
-        hint = f"write  replicas: {count - 1}  and as many ports; this version runs each Sentinel beside a server"
-        found = f"{count} Sentinels and {1 + replicas} servers"
-        draft.refuse("sentinels-without-server", ("replicas",), found, f"at least {count} servers", hint)
+    elif replicas == 0:
+        hint = "for one server, write  mode: standalone"
+        draft.refuse("sentinels-without-server", ("replicas",), "0 replicas", "a replica that can take over", hint)
+    elif replicas is not None and (draft.hosts_complete or draft.on_kubernetes):
+        _places(draft, count, 1 + replicas)
     if section.quorum is not None and not _majority(section) <= section.quorum <= count:
         wanted = f"{_majority(section)} to {count}: more than half of the Sentinels"
         draft.refuse("quorum-no-majority", ("sentinel", "quorum"), str(section.quorum), wanted)
+
+
+def _places(draft: Draft, count: int, servers: int) -> None:
+    """Checks that each Sentinel has a server or a host of its own, and that each host without a server gets one."""
+    staying = _staying(draft)
+    serverless = sum(not host.instances for host in staying)
+    if serverless > count:
+        found, hint = f"{serverless} hosts with instances: 0", "remove some of them, or raise sentinel.count"
+        draft.refuse(
+            "hosts-without-sentinel", ("hosts",), found, f"at most {count}, one for each Sentinel", hint, key=True
+        )
+    elif staying and _lacks_third_host(draft):
+        found = f"2 of 3 Sentinels on {staying[-1].name}, so nothing fails over while that host is down"
+        hint = "add a small third host with  instances: 0"
+        if len(staying) > 1:
+            draft.warn("sentinels-share-host", ("replicas",), found, "a host for each Sentinel", hint)
+    elif count > servers + serverless:
+        hint = f"write  replicas: {count - 1 - serverless}"
+        hint += "" if draft.on_kubernetes else "  and add their hosts; or add hosts with  instances: 0"
+        found = f"{count} Sentinels and {servers} servers"
+        draft.refuse("sentinels-without-server", ("replicas",), found, "a server or a host for each Sentinel", hint)
 
 
 def _ports(draft: Draft, section: SentinelSection) -> None:
@@ -113,7 +170,7 @@ def _ports(draft: Draft, section: SentinelSection) -> None:
             hint = "remove the other ports, or raise replicas"
             wanted = f"1 primary + {replicas} replicas = {1 + replicas}"
             draft.refuse("too-many-instances", ("hosts", index), f"{servers} servers", wanted, hint)
-        for port in ports[: section.count]:
+        for port in (*ports[: section.count], *serverless_ports(draft, host)):
             own = port + PORT_DISTANCE
             if own > 65_535 or own in ports:
                 found = f"port {port} + {PORT_DISTANCE} = {own} for the Sentinel beside it"

@@ -10,7 +10,7 @@ from shardwright.spec.draft import Draft
 from shardwright.spec.schema import HostSection, SentinelSection, SidecarSection
 from shardwright.spec.security import is_given
 from shardwright.spec.security_schema import SecuritySection, TlsSection
-from shardwright.spec.sentinel import PORT_DISTANCE
+from shardwright.spec.sentinel import PORT_DISTANCE, serverless_ports
 from shardwright.spec.sidecars import IMAGES, Listen, Sidecar
 
 _SENTINEL = "port of a Sentinel"
@@ -35,7 +35,8 @@ def _fits(draft: Draft, name: str) -> bool:
     """Checks that the mode has this sidecar."""
     if name == "haproxy" and not draft.with_sentinels:
         hint = "clients of a cluster connect to all servers, and find the right one by themselves"
-        draft.refuse("mode-unlike", (name,), "mode: cluster", "mode: sentinel", hint, key=True)
+        hint = "clients connect to the only server" if draft.standalone else hint
+        draft.refuse("mode-unlike", (name,), f"mode: {draft.mode}", "mode: sentinel", hint, key=True)
         return False
     return True
 
@@ -93,10 +94,11 @@ def _ports(draft: Draft, host: HostSection, given: dict[str, SidecarSection]) ->
 def _other_ports(draft: Draft, host: HostSection) -> Iterator[tuple[int, str]]:
     """The ports other than client ports, and what each is for."""
     tls, sentinel = draft.get("tls", TlsSection), draft.get("sentinel", SentinelSection)
+    yield from ((port + PORT_DISTANCE, _SENTINEL) for port in serverless_ports(draft, host))
     for number, port in enumerate(ports_of(draft, host)):
-        if not draft.with_sentinels:
+        if draft.sharded:
             yield port + (draft.number("bus_offset") or 0), "bus port"
-        elif sentinel is not None and number < sentinel.count:
+        elif draft.with_sentinels and sentinel is not None and number < sentinel.count:
             yield port + PORT_DISTANCE, _SENTINEL
         if tls is not None and tls.port_offset:
             yield port + tls.port_offset, "port for TLS"

@@ -46,6 +46,9 @@ def check(draft: Draft) -> None:
     if draft.with_sentinels and (section.port_offset or section.plain):
         hint = "remove port_offset and plain: Sentinels know each server by one port"
         draft.refuse("not-with-sentinels", ("tls",), "a second port", "one port with mode: sentinel", hint)
+    elif draft.standalone and (section.port_offset or section.plain):
+        hint = "remove port_offset and plain: only the nodes of a cluster can have two ports"
+        draft.refuse("not-standalone", ("tls",), "a second port", "one port with mode: standalone", hint)
     elif section.plain and not section.port_offset:
         hint = "write  port_offset: 100  beside it: a server with port 7000 then has port 7100 for TLS"
         draft.refuse("tls-ports", ("tls", "plain"), "one port for both", "a port_offset of at least 1", hint)

@@ -171,7 +171,7 @@ class _Look:
                 f"{count(len(self._serving), 'shard')}"
             )
         else:
-            text = f"{who} reached the primary through haproxy at {first}"
+            text = f"{who} reached {'the primary through haproxy' if spec.haproxy else 'the server'} at {first}"
         yield Finding("outside-proved", Severity.OK, spec.name, text)
         if not _in_pod() and (own := excluded_address(self.expose, first)):
             text = f"this machine reached {first} from {own}, which is not in kubernetes.expose.sourceRanges"

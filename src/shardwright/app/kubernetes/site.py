@@ -34,6 +34,7 @@ from shardwright.platforms.kubernetes.control.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
@@ -113,6 +114,9 @@ class PodSite:
         if session.request.plan is not None or session.request.out is not None:
             self.outside.require_deployed(spec)
         self._rollout = self.platform.inspect()
+        if not session.request.restart and (pods := pods_without_sentinel(spec, self._rollout.pods.values())):
+            text = f"{pods[0].name} gets its Sentinel only by a restart, and this run may restart nothing"
+            raise PlanError("option-refused", text, hint="leave out restart=no")
 
     def forecast(self, session: Session) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""

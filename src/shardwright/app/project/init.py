@@ -14,7 +14,7 @@ from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
 from shardwright.platforms.hosts.bundle.lookup import ENGINE
 from shardwright.spec.kubernetes_scaffold import write_kubernetes_environment
-from shardwright.spec.model import Platform
+from shardwright.spec.model import Mode, Platform
 from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
 from shardwright.spec.security import ask_for
 
@@ -35,6 +35,7 @@ class NewEnvironment:
         platform: hosts or kubernetes.
         namespace: the namespace of the pods; empty for `name`.
         image: the image of the servers; empty for the official one.
+        mode: cluster, sentinel or standalone.
     """
 
     name: str = "local"
@@ -48,6 +49,7 @@ class NewEnvironment:
     platform: str = "hosts"
     namespace: str = ""
     image: str = ""
+    mode: str = "cluster"
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +93,7 @@ def init(
         shards=wanted.shards,
         replicas=wanted.replicas,
         memory=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
+        mode=Mode(wanted.mode),
         force=force,
     )
     kept = kept_files(Path.cwd(), wanted.name) if directory is None else ()
@@ -115,6 +118,7 @@ def _init_pods(wanted: NewEnvironment, directory: Path | None, *, force: bool, e
         shards=wanted.shards,
         replicas=wanted.replicas,
         force=force,
+        mode=Mode(wanted.mode),
     )
     kept = kept_files(Path.cwd(), wanted.name) if directory is None else ()
     around = write_project(Path.cwd(), wanted.name) if directory is None else ()

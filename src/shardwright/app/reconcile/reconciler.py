@@ -301,6 +301,8 @@ def _ending_of(deployed: Deployed, version: str) -> _Ending:
     servers = sum(1 + len(shard.replicas) for shard in report.shards)
     if report.sentinels is None:
         message = f"{count(len(report.shards), 'shard')}, {servers} nodes, all {report.slots_served:,} slots served"
+    elif report.standalone:
+        message = "1 server, no failover"
     else:
         message = f"a primary, {count(servers - 1, 'replica')}, {count(report.sentinels, 'Sentinel')}"
     warnings = (f"[{one.code}] {one.message}" for one in report.findings if one.severity is Severity.WARNING)

@@ -145,8 +145,9 @@ def _preview_empty_servers(session: Session) -> None:
 
 
 def _choose_for_lost_shards(session: Session) -> None:
-    if session.environment.spec.sentinel is not None:
-        text = "with Sentinels, there is only one shard"
+    spec = session.environment.spec
+    if not spec.mode.sharded:
+        text = f"{'with Sentinels' if spec.sentinel else 'with one server'}, there is only one shard"
         raise PlanError("option-refused", text, hint="leave out lost-shards and loses-shard")
     _require_consent(session, "loses-shard", "the lost shards come back without the writes since the backup")
     source = session.lost_from = _backup(session)

@@ -13,11 +13,13 @@ from click.core import ParameterSource
 from shardwright.frontends.cli.command_run import exits_with_code
 
 ENGINES = click.Choice(["redis", "valkey", "bundled"])
+MODES = click.Choice(["cluster", "sentinel", "standalone"])
 
 
 @click.command()
 @click.argument("name", default="local")
 @click.option("--engine", type=ENGINES, default="bundled", show_default="bundled; on Kubernetes, valkey")
+@click.option("--mode", type=MODES, default="cluster", show_default=True, help="standalone is one server.")
 @click.option("--platform", type=click.Choice(["hosts", "kubernetes"]), default="hosts", show_default=True)
 @click.option("--namespace", default="", help="On Kubernetes: namespace of the pods. Default: NAME.")
 @click.option("--image", default="", help="On Kubernetes: image of the servers. Default: the official one.")
@@ -32,7 +34,7 @@ ENGINES = click.Choice(["redis", "valkey", "bundled"])
 )
 @click.option("--group", default="all", show_default=True, help="Group of that inventory.")
 @click.option("--shards", type=int, default=3, show_default=True)
-@click.option("--replicas", type=int, default=1, show_default=True, help="Replicas of each shard.")
+@click.option("--replicas", type=int, default=1, show_default="1; with Sentinels, 2", help="Replicas of each shard.")
 @click.option(
     "--directory",
     type=click.Path(file_okay=False, path_type=Path),
@@ -55,7 +57,7 @@ def init(directory: Path | None, force: bool, **given: Any) -> None:
         raise click.UsageError("--namespace and --image need  --platform kubernetes")
     if on_kubernetes and not _is_given("engine"):
         given["engine"] = "redis" if given["image"].rpartition("/")[2].startswith("redis") else "valkey"
-    wanted = NewEnvironment(**given)
+    wanted = NewEnvironment(**given | _size(given["mode"], given["replicas"]))
     if _nothing_given() and sys.stdin.isatty():
         wanted = _asked()
     started = begin(wanted, directory, force=force)
@@ -71,6 +73,19 @@ def init(directory: Path | None, force: bool, **given: Any) -> None:
     click.echo("next:")
     for command in started.commands:
         click.echo(f"  {command}")
+
+
+def _size(mode: str, replicas: int) -> dict[str, Any]:
+    """The numbers of shards and replicas that the mode sets."""
+    if mode == "cluster":
+        return {}
+    if _is_given("shards"):
+        raise click.UsageError("--shards needs  --mode cluster")
+    if mode == "sentinel":
+        return {"shards": 1, "replicas": replicas if _is_given("replicas") else 2}
+    if _is_given("replicas") and replicas:
+        raise click.UsageError("a standalone server has no replicas: leave out --replicas, or use  --mode sentinel")
+    return {"shards": 1, "replicas": 0}
 
 
 def _nothing_given() -> bool:

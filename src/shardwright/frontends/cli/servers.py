@@ -93,7 +93,7 @@ def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
         click.echo(f"clients without Sentinel support connect to haproxy: {urls}", err=True)
     if outside and not spec.mode.sharded:
         urls = " ".join(place.url(name, password) for place in outside)
-        click.echo(f"clients outside Kubernetes connect to haproxy: {urls}", err=True)
+        click.echo(f"clients outside Kubernetes connect to {'haproxy' if proxies else 'the server'}: {urls}", err=True)
     if user.password is not None and not reveal:
         click.echo("clients need the password of cluster.yml; --password prints it", err=True)
     if "ca" in files:

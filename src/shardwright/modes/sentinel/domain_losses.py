@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from shardwright.model.placement import DomainLoss
 from shardwright.model.wording import count
@@ -12,8 +13,9 @@ from shardwright.server.limits import replicas_to_write
 
 
 def domain_losses(topology: Topology) -> Iterator[DomainLoss]:
-    """For each level at which all servers have a label: whether the deployment survives the loss of any one domain."""
-    for level, label, domains in labelled_levels(topology):
+    """For each level at which all seats have a label: whether the deployment survives the loss of any one domain."""
+    serverless = (seat for seat in topology.serverless if not seat.leaving)
+    for level, label, domains in labelled_levels(replace(topology, nodes=(*topology.nodes, *serverless))):
         fatal = {domain: why for domain in domains if (why := fatal_loss(topology, label, domain))}
         if fatal:
             names, reasons = ", ".join(fatal), "; ".join(dict.fromkeys(fatal.values()))
@@ -29,9 +31,9 @@ def fatal_loss(topology: Topology, label: Label, domain: str) -> str:
     servers = sum(label(seat) != domain for seat in topology.nodes)
     sentinels = sum(label(seat) != domain for seat in topology.sentinels)
     everyone = len(topology.sentinels)
-    needed = max(int(topology.quorum), everyone // 2 + 1)
     if not servers:
-        return "everything runs there"
+        return "all servers run there" if sentinels else "everything runs there"
+    needed = max(int(topology.quorum), everyone // 2 + 1)
     if sentinels < needed:
         return f"a failover needs {needed} of {everyone} Sentinels, and {sentinels} would be left"
     if servers - 1 < (least := replicas_to_write(dict(topology.settings))):

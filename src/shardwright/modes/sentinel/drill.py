@@ -25,6 +25,9 @@ def choose(kind: DrillKind, name: str, topology: Topology, state: State) -> Dril
     """
     primary = state.primary
     assert primary is not None, "a healthy deployment has a primary"
+    if topology.standalone:
+        text = f"there is no failover to try: {primary} is the only server"
+        raise PlanError("drill-not-survivable", text, hint="test its backups instead, or use mode: sentinel")
     label = attrgetter("name" if kind is DrillKind.PROCESS else kind.value)
     own = label(primary)
     if not own or (name and name not in (own, topology.primary_name)):

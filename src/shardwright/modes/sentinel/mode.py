@@ -1,4 +1,4 @@
-"""`SentinelMode`: the `modes.mode.Mode` for one primary with its replicas and Sentinels."""
+"""`SentinelMode`: the `modes.mode.Mode` for one primary with its replicas and Sentinels, or for a standalone server."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class SentinelMode:
     @property
     def client_seats(self) -> tuple[Seat, ...]:
         """See `Mode.client_seats`."""
-        return self.topology.sentinels
+        return self.topology.sentinels or self.topology.nodes
 
     @property
     def placement(self) -> Placement:

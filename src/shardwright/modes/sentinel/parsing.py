@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from shardwright.model.wire import Command, Reply, ReplyError
+from shardwright.modes.security.wide_rights import HELLO
 from shardwright.modes.sentinel.state import Address, Known, SentinelView, ServerView, Watch
 from shardwright.server import load
 from shardwright.server.limits import disk_failures
@@ -30,6 +31,8 @@ _WELL = frozenset({"master", "slave", "sentinel"})
 """Flags that only name a role. All other flags mean trouble, or a failover."""
 _ANSWERING = _WELL | {"master_down", "promoted", "reconf_sent", "reconf_inprog", "reconf_done"}
 """Flags of a server or Sentinel that answers."""
+COUNT_WATCHERS: Command = ("PUBSUB", "NUMSUB", HELLO)
+"""May follow `server_questions`. Each Sentinel subscribes to this channel on the servers that it watches."""
 
 
 def server_questions(settings: Sequence[str]) -> tuple[Command, ...]:
@@ -89,7 +92,16 @@ def parse_server(at: Address, replies: Sequence[Reply]) -> ServerView:
         unsaved=number(info, "rdb_changes_since_last_save"),
         saved=number(info, "rdb_last_save_time"),
         links=frozenset((link[1], int(link[2])) for link in map(_LINK.match, info.values()) if link),
+        watchers=_watchers(replies[2:]),
     )
+
+
+def _watchers(replies: Sequence[Reply]) -> int:
+    match replies:
+        case [[_, int() as subscribers]]:
+            return subscribers
+        case _:
+            return 0
 
 
 def parse_sentinel(at: Address, replies: Sequence[Reply]) -> SentinelView:

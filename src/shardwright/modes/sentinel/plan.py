@@ -27,6 +27,7 @@ from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
 from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import rolling_restart
+from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watched
 from shardwright.modes.sentinel.state import State, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
@@ -45,7 +46,7 @@ def plan(topology: Topology, state: State) -> Plan:
     Raises:
         ObservationError: ``nodes-silent``.
         PlanError: ``sentinels-unsettled``, ``primary-renamed``, ``primary-foreign``, ``primary-unclear``,
-            ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
+            ``not-alone``, ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
     """
     vanished = vanished_hazards(topology, state)
     refuse_silent(topology, state)
@@ -53,6 +54,7 @@ def plan(topology: Topology, state: State) -> Plan:
         hint = f"wait until it ends (TILT takes 30 s), and run again. If it persists: shardwright status {ENVIRONMENT}"
         raise PlanError("sentinels-unsettled", waiting, hint=hint)
     refuse_other_names(topology, state)
+    refuse_watched(state)
     primary, fingerprint = choose_primary(topology, state), digest(basis(topology, state))
     leader = state.servers[primary]
     wrong = [s for s, w in state.watches.items() if w.primary != leader.at or leader.primary or outvoted(w, state)]
@@ -75,11 +77,21 @@ def plan(topology: Topology, state: State) -> Plan:
     hazards = (
         *vanished,
         *discarded_writes(topology, state, primary),
+        *promotion_hazards(state),
         *recopy_risks,
         *hazards,
-        *setting_hazards(topology, state.staying, lambda _: topology.name),
+        *changed_setting_hazards(topology, state),
     )
     return Plan(tuple(phase for phase in phases if phase.steps), hazards, fingerprint)
+
+
+def changed_setting_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:
+    """The hazards of changed settings. A primary that no Sentinel watches yet gets its replicas before its settings."""
+    views = state.staying
+    for seat, view in views.items() if not state.watches else ():
+        if view.load.replicas is not None:
+            views[seat] = replace(view, load=replace(view.load, replicas=len(topology.nodes) - 1))
+    return setting_hazards(topology, views, lambda _: topology.name)
 
 
 def refuse_silent(topology: Topology, state: State) -> None:
@@ -92,7 +104,8 @@ def refuse_silent(topology: Topology, state: State) -> None:
     missing = [seat for seat in everyone if seat in state.silences]
     if missing:
         lines = "\n".join(f"- {seat}: {state.silences[seat].detail}" for seat in missing)
-        text = f"{len(missing)} of {len(everyone)} servers and Sentinels did not answer:\n{lines}"
+        who = "the server" if topology.standalone else f"{len(missing)} of {len(everyone)} servers and Sentinels"
+        text = f"{who} did not answer:\n{lines}"
         silences = [state.silences[seat] for seat in missing]
         hint = refusal_hint(silences, len(everyone))
         raise ServersSilent(text, len(missing), len(everyone), hint=hint, unreached=unreached(silences))

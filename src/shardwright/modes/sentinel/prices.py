@@ -56,8 +56,8 @@ def _phase(phase: Phase, state: State) -> PhasePrice:
 def _advice(made: Plan, topology: Topology, state: State) -> Iterator[str]:
     """A note about the write pause of a failover, if clients will notice it."""
     restarted = {step.node for phase in made.phases if phase.until is Until.RESTARTED for step in phase.steps}
-    leader = leading_sentinel(topology, state)
-    if leader in restarted or not any(isinstance(step, Failover) for step in made.steps):
+    if not any(isinstance(step, Failover) for step in made.steps):
         return
-    if not is_coordinated(state.sentinels[leader]):
+    leader = leading_sentinel(topology, state)
+    if leader not in restarted and not is_coordinated(state.sentinels[leader]):
         yield f"a failover holds writes back for about {HELD_BACK:.0f} s; with Sentinels of Valkey 9 it would be less"

@@ -1,4 +1,4 @@
-"""`processes`: the processes on each seat. All seats have a server, and the first ones also a Sentinel.
+"""`processes`: the processes on each seat. A seat has a server, a Sentinel, or both.
 
 Each of them can have an exporter, and each server a proxy.
 
@@ -7,6 +7,7 @@ Both rewrite their configuration files. A server saves its primary there, and a 
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 from shardwright.model.process import SERVER, Home, Process, ProcessFile, beside
@@ -30,13 +31,14 @@ from shardwright.spec.sentinel import PORT_DISTANCE
 def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process, ...]]:
     """The processes on each seat of `topology`."""
     closed = spec.security.closed
+    login = ProcessFile("login", lambda _: _handover_login(spec), secret=closed)
     server = Process(
         SERVER,
         "server",
         {"client": 0},
         (
             ProcessFile("conf", partial(server_configuration, spec, topology), secret=closed),
-            ProcessFile("login", lambda _: _handover_login(spec), secret=closed),
+            *(() if topology.standalone else (login,)),
         ),
         stop=STOP_SECONDS,
         keeps=("replicaof", "slaveof"),
@@ -50,9 +52,12 @@ def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process
         keeps=("sentinel",),
     )
     alone = (server, *exporters(spec), *proxies(spec, topology))
-    watched = (*alone, sentinel, *exporters(spec, SENTINEL, PORT_DISTANCE))
+    sidecars = exporters(spec, SENTINEL, PORT_DISTANCE)
+    watched = (*alone, sentinel, *sidecars)
     watching = {*topology.all_sentinels}
-    return {seat: watched if beside(seat, SENTINEL) in watching else alone for seat in topology.all_servers}
+    servers = {seat: watched if beside(seat, SENTINEL) in watching else alone for seat in topology.all_servers}
+    serverless = (replace(sentinel, files=(*sentinel.files, login)), *sidecars)  # the fact of its host needs the login
+    return servers | dict.fromkeys(topology.serverless, serverless)
 
 
 def _handover_login(spec: ClusterSpec) -> str:

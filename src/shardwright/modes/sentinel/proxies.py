@@ -28,6 +28,7 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
     assert spec.haproxy is not None
     login = spec.security.sidecar_login
     places = {seat: home.peers[seat.name] for seat in topology.all_servers}
+    serverless = {seat: home.peers[seat.name] for seat in topology.serverless}
     watching = {*topology.sentinels}
     values = {
         "cluster": spec.name,
@@ -47,7 +48,7 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
         ],
         "sentinels": [
             host_port(host, port + PORT_DISTANCE)
-            for seat, (host, port) in places.items()
+            for seat, (host, port) in (places | serverless).items()
             if beside(seat, SENTINEL) in watching
         ],
     }

@@ -14,6 +14,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import count, duration
 from shardwright.modes.replication.resync import resync
 from shardwright.modes.replication.sync_memory import require_sync_memory
+from shardwright.modes.sentinel.standalone import restart_hazards
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
 from shardwright.modes.sentinel.topology import Topology
@@ -34,6 +35,8 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     todo = [seat for seat in topology.nodes if seat in state.outdated]
     for seat in todo:
         require_upgrade_path(topology, seat, state.servers[seat])
+    if todo and topology.standalone:
+        return (restart_phase(primary, state),), tuple(restart_hazards(primary, state))
     if todo and state.servers[primary].keys:
         require_sync_memory(primary, state.servers[primary].memory, state.memory.get(primary, 0))
     first: tuple[Phase, ...] = ()

@@ -14,12 +14,13 @@ def settled_shards(state: State) -> tuple[ShardState, ...]:
     fault, primary = unsettled(state), state.primary
     if fault or primary is None:
         silent = "".join(f"; {seat}: {silence.detail}" for seat, silence in [*state.silences.items()][:1])
-        text = f"the deployment is not healthy: {fault or 'the Sentinels name no primary that answers'}{silent}"
+        absent = "the server does not answer" if state.standalone else "the Sentinels name no primary that answers"
+        text = f"the deployment is not healthy: {fault or absent}{silent}"
         raise PlanError("slots-unsettled", text, hint=f"shardwright deploy {ENVIRONMENT}  until it is proved")
     at = state.servers[primary].at
     linked = [
         s for s, view in state.servers.items() if view.primary == at and view.primary_link_up and not view.syncing
     ]
     linked.sort(key=lambda seat: -state.servers[seat].offset)
-    epoch = max(watch.epoch for watch in state.watches.values())
+    epoch = max((watch.epoch for watch in state.watches.values()), default=0)
     return (ShardState("shard-1", ALL_SLOTS, epoch, primary, tuple(linked)),)

@@ -37,6 +37,7 @@ class ServerView:
         unsaved: the number of writes since its last snapshot.
         saved: when it wrote that snapshot, or started; seconds since 1970.
         links: the addresses of the replicas that it lists. One whose host has died stays until ``repl-timeout``.
+        watchers: how many Sentinels are connected to it. Only a standalone server is asked for that.
         product, version, settings, run_id, pid, syncing, aof_enabled, failing, load: see `ObservedServer`.
     """
 
@@ -63,6 +64,7 @@ class ServerView:
     unsaved: int = 0
     saved: int = 0
     links: frozenset[Address] = frozenset()
+    watchers: int = 0
 
     def contains(self, other: ServerView) -> bool:
         """Whether this server is known to have every write that `other` has."""
@@ -154,6 +156,7 @@ class State:
         departed: addresses of servers and Sentinels on leaving hosts that no longer take part.
         memory: available memory in bytes on the hosts of the servers.
         differing: replicas whose data differs from their primary's, and how.
+        standalone: whether there is a single server. It counts as the primary, though no Sentinel names it.
     """
 
     servers: Mapping[Seat, ServerView]
@@ -164,6 +167,7 @@ class State:
     memory: Mapping[Seat, int] = field(default_factory=dict)
     departed: frozenset[Address] = frozenset()
     differing: Mapping[Seat, str] = field(default_factory=dict)
+    standalone: bool = False
 
     @property
     def links(self) -> dict[Seat, Seat]:
@@ -187,6 +191,8 @@ class State:
     @property
     def named(self) -> tuple[Address, ...]:
         """The addresses that the Sentinels name as the primary: only one if they agree."""
+        if self.standalone:
+            return tuple(view.at for view in self.servers.values())
         return tuple(sorted({watch.primary for watch in self.watches.values()}))
 
     @property
@@ -283,5 +289,8 @@ def unsettled(state: State) -> str:
         return f"the Sentinels name several primaries: {', '.join(map(state.called, state.named))}"
     primary = state.primary
     if primary is not None and (above := state.servers[primary].primary):
-        return f"the Sentinels name {primary} as the primary, but it is a replica of {state.called(above)}"
+        wanted = (
+            f"{primary} should be the primary" if state.standalone else f"the Sentinels name {primary} as the primary"
+        )
+        return f"{wanted}, but it is a replica of {state.called(above)}"
     return ""

@@ -2,6 +2,8 @@
 
 It decides which servers and Sentinels there are, not their roles. After a failover, the new primary is as good as the
 old one.
+
+A standalone server is the smallest topology: one server, and no Sentinel.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import Settings
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
-from shardwright.spec.model import ClusterSpec, Product
+from shardwright.spec.model import ClusterSpec, Product, SentinelSpec
 
 SENTINEL = "sentinel"
 """The name of the Sentinel process on its seat."""
@@ -41,6 +43,8 @@ OWN_DEFAULTS: Mapping[str, str] = MappingProxyType(
 - `repl-diskless-sync-delay`: copies begin at once, because after a failover replicas come back one by one.
 - `replica-priority`: equal for all servers. Only a planned failover changes it for a moment.
 """
+FEW_REPLICAS: Mapping[str, str] = MappingProxyType({"min-replicas-to-write": "0"})
+"""Replaces a default if there is at most one replica. After a failover, the new primary has none, and must still write."""
 _ALIASES = {"min-slaves-to-write": "min-replicas-to-write", "min-slaves-max-lag": "min-replicas-max-lag"}
 
 
@@ -63,6 +67,7 @@ class Topology:
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
         marked_sentinels: whether the inventory says which hosts get a Sentinel.
         proxies: the proxies that listen at the address of their server, so that a run can connect to them.
+        serverless: the seats that have only a Sentinel, including those that leave.
     """
 
     name: str
@@ -80,6 +85,12 @@ class Topology:
     inventory_addresses: frozenset[tuple[str, int]] | None = None
     marked_sentinels: bool = False
     proxies: tuple[Seat, ...] = ()
+    serverless: tuple[Seat, ...] = ()
+
+    @property
+    def standalone(self) -> bool:
+        """Whether there is a single server, and no Sentinel."""
+        return not self.options
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """A copy of this topology for a run that writes no files on these hosts."""
@@ -92,8 +103,9 @@ class Topology:
 
     @property
     def all_sentinels(self) -> tuple[Seat, ...]:
-        """The Sentinels that stay, and one beside each server that leaves: any of these may have had one."""
-        return (*self.sentinels, *(beside(seat, SENTINEL) for seat in self.spares))
+        """The Sentinels that stay, and one on each seat that leaves: any of these may have had one."""
+        leaving = (*self.spares, *(seat for seat in self.serverless if seat.leaving))
+        return (*self.sentinels, *(beside(seat, SENTINEL) for seat in leaving))
 
     @property
     def quorum(self) -> str:
@@ -102,14 +114,16 @@ class Topology:
 
 
 def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
-    """The topology for `spec` on `seats`. Each Sentinel runs next to a server, and as far from the others as possible.
+    """The topology for `spec` on `seats`. Each Sentinel runs as far from the others as possible.
 
     Raises:
         SpecError: ``not-enough-instances``. Only happens if `spec` was not made by `load`.
     """
     wanted = spec.sentinel
-    assert wanted is not None
-    leaving, seats = tuple(seat for seat in seats if seat.leaving), [seat for seat in seats if not seat.leaving]
+    staying = [seat for seat in seats if not seat.leaving]
+    serverless = tuple(seat for seat in seats if seat.serverless)
+    leaving = tuple(seat for seat in seats if seat.leaving and not seat.serverless)
+    seats = [seat for seat in staying if not seat.serverless]
     if len(seats) < spec.nodes_wanted:
         raise SpecError(
             [Problem("not-enough-instances", "hosts", str(len(seats)), str(spec.nodes_wanted), "add ports")]
@@ -117,24 +131,30 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
     given = {_ALIASES.get(name, name): value for name, value in spec.settings}
     product = Product.VALKEY if spec.engine.product is Product.BUNDLED else spec.engine.product
     marked = {host.name for host in spec.hosts if host.sentinel and not host.leaving}
+    defaults = {**OWN_DEFAULTS, **(FEW_REPLICAS if spec.replicas < 2 else {})}
     return Topology(
         name=spec.name,
-        primary_name=wanted.primary_name,
+        primary_name=wanted.primary_name if wanted else spec.name,
         nodes=tuple(seats),
         spares=leaving,
-        sentinels=tuple(beside(seat, SENTINEL) for seat in _apart(seats, wanted.count, marked)),
-        options=(
-            ("quorum", str(wanted.quorum)),
-            ("down-after-milliseconds", str(wanted.down_after * 1000)),
-            ("failover-timeout", str(wanted.failover_timeout * 1000)),
-            ("parallel-syncs", str(wanted.parallel_syncs)),
-        ),
-        settings=tuple(sorted({**OWN_DEFAULTS, **given, **persistence_settings(spec)}.items())),
+        sentinels=tuple(beside(seat, SENTINEL) for seat in _apart(staying, wanted.count if wanted else 0, marked)),
+        options=_options(wanted) if wanted else (),
+        settings=tuple(sorted({**defaults, **given, **persistence_settings(spec)}.items())),
         product=product.value,
         versions=spec.engine.version,
         inventory_addresses=inventory_addresses(spec),
         marked_sentinels=bool(marked),
         proxies=_reachable_proxies(spec, seats),
+        serverless=serverless,
+    )
+
+
+def _options(wanted: SentinelSpec) -> tuple[tuple[str, str], ...]:
+    return (
+        ("quorum", str(wanted.quorum)),
+        ("down-after-milliseconds", str(wanted.down_after * 1000)),
+        ("failover-timeout", str(wanted.failover_timeout * 1000)),
+        ("parallel-syncs", str(wanted.parallel_syncs)),
     )
 
 
@@ -149,11 +169,11 @@ def _reachable_proxies(spec: ClusterSpec, seats: Sequence[Seat]) -> tuple[Seat, 
 def _apart(seats: Sequence[Seat], count: int, marked: Collection[str]) -> tuple[Seat, ...]:
     """Choose `count` seats.
 
-    Each `marked` host gets one first. Each further one goes to the zone, then rack, then host that has the fewest so
-    far. Keeps their order.
+    Seats without a server come first, then one on each `marked` host. Each further one goes to the zone, then rack, then
+    host that has the fewest so far. Keeps their order.
     """
-    chosen: list[Seat] = []
-    for _ in range(count):
+    chosen = [seat for seat in seats if seat.serverless]
+    for _ in range(count - len(chosen)):
         left = [seat for seat in seats if seat not in chosen]
         waiting = {*marked} - {seat.host for seat in chosen}
         left = [seat for seat in left if seat.host in waiting] or left

@@ -16,10 +16,12 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.sentinel.domain_losses import domain_losses
+from shardwright.modes.sentinel.standalone import standalone_findings
 from shardwright.modes.sentinel.state import ServerView, State, unreached
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.wrong_addresses import wrong_addresses
 from shardwright.modes.settings.running_servers import failing_disks, running
+from shardwright.server.limits import replicas_to_write
 
 _GRAVEST_FIRST = (Severity.ERROR, Severity.WARNING, Severity.INFO, Severity.OK)
 DEPLOY = f"shardwright deploy {ENVIRONMENT}"
@@ -32,18 +34,30 @@ def verify(topology: Topology, state: State, extra_findings: Iterable[Finding] =
     """
     found = [
         *_silent(state),
-        *_agreement(topology, state),
-        *_quorum(topology, state),
-        *_known(topology, state),
-        *_roles(topology, state),
-        *_survival(topology),
+        *(standalone_findings(topology, state) if topology.standalone else _with_sentinels(topology, state)),
         *running(topology, state.servers),
         *failing_disks(state.servers),
         *extra_findings,
     ]
     found.sort(key=lambda finding: _GRAVEST_FIRST.index(finding.severity))
     rows = (_row(topology, state),)
-    return Report(topology.name, topology.product, tuple(found), rows, sentinels=len(state.sentinels))
+    return Report(
+        topology.name,
+        topology.product,
+        tuple(found),
+        rows,
+        sentinels=len(state.sentinels),
+        standalone=topology.standalone,
+    )
+
+
+def _with_sentinels(topology: Topology, state: State) -> Iterator[Finding]:
+    yield from _agreement(topology, state)
+    yield from _quorum(topology, state)
+    yield from _known(topology, state)
+    yield from _roles(topology, state)
+    yield from _survival(topology)
+    yield from _one_replica(topology)
 
 
 def _silent(state: State) -> Iterator[Finding]:
@@ -152,7 +166,19 @@ def _survival(topology: Topology) -> Iterator[Finding]:
             yield Finding(f"{loss.level}-loss-survived", Severity.OK, topology.name, loss.message)
         else:
             hint = f"use three or more {loss.level}s, with a Sentinel in each"
+            if len(topology.nodes) - 2 < replicas_to_write(dict(topology.settings)):
+                hint = "add a replica, or lower min-replicas-to-write"
             yield Finding(f"{loss.level}-loss-fatal", Severity.INFO, topology.name, loss.message, hint)
+
+
+def _one_replica(topology: Topology) -> Iterator[Finding]:
+    if len(topology.nodes) == 2 and not replicas_to_write(dict(topology.settings)):
+        text = (
+            "the primary accepts writes without its only replica; if it is cut off and replaced, the writes of clients "
+            "that still reach it are lost"
+        )
+        hint = "add a second replica; or set min-replicas-to-write to 1, which stops writes while a server is down"
+        yield Finding("writes-without-replica", Severity.INFO, topology.name, text, hint)
 
 
 def _row(topology: Topology, state: State) -> ShardRow:

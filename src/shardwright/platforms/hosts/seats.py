@@ -1,4 +1,7 @@
-"""The seats that `cluster.yml` declares on hosts, and their addresses. Each client port of a host is one seat."""
+"""The seats that `cluster.yml` declares on hosts, and their addresses. Each client port of a host is one seat.
+
+A Sentinel without a server has a seat of its own.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ def endpoints_of(spec: ClusterSpec) -> dict[Seat, Endpoint]:
     return {
         _seat(host, port): Endpoint(host.address, port, port + spec.bus_offset, port + offset if offset else 0)
         for host in spec.hosts
-        for port in host.ports
+        for port in (*host.ports, *host.serverless_ports)
     }
 
 
@@ -42,4 +45,4 @@ class HostAddresses:
 
 
 def _seat(host: HostSpec, port: int) -> Seat:
-    return Seat(f"{host.name}:{port}", host.name, host.zone, host.rack, host.leaving)
+    return Seat(f"{host.name}:{port}", host.name, host.zone, host.rack, host.leaving, serverless=port not in host.ports)

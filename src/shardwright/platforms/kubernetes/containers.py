@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from shardwright.model.process import SERVER, Home, Process
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.spec.kubernetes import service_domain
-from shardwright.spec.model import ClusterSpec, KubernetesSpec
+from shardwright.spec.model import ClusterSpec, KubernetesSpec, Mode
 
 VOLUME = "/data"
 CONFIG = "/run/shardwright"
@@ -76,5 +76,6 @@ def container_values(spec: ClusterSpec, kube: KubernetesSpec, processes: Sequenc
         "peers": " ".join(pods),
         "sentinels": " ".join(f"{service_name(kube, pod)}:{ports['sentinel'][1]}" for pod in pods),
         "primary_name": spec.sentinel.primary_name if spec.sentinel else "",
+        "standalone": spec.mode is Mode.STANDALONE,
         "keeps": " ".join(processes[0].keeps),
     }

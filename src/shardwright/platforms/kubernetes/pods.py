@@ -86,6 +86,7 @@ class PodState:
         unready: what Kubernetes says about that if they don't.
         memory: the server's limit on memory in bytes; 0 for none.
         oom_kills: the containers that run again after they were killed for lack of memory, and when that was.
+        containers: the names of all its containers.
     """
 
     name: str
@@ -107,6 +108,7 @@ class PodState:
     unready: str = ""
     memory: int = 0
     oom_kills: tuple[tuple[str, str], ...] = ()
+    containers: tuple[str, ...] = ()
 
     @property
     def answers(self) -> bool:
@@ -147,6 +149,7 @@ def pod_state(pod: Object) -> PodState:
         reason=reason,
         words=words,
         stopped=stopped,
+        containers=tuple(one.get("name", "") for one in (*(spec.get("initContainers") or ()), *spec["containers"])),
         created=meta.get("creationTimestamp") or "",
         starting=server.get("containerID", "") if "running" in state and not server.get("started") else "",
         ready=readiness.get("status") == "True",

@@ -28,8 +28,9 @@ def check_passwords(topology: Topology, state: State, context: RunContext) -> It
     unlike = with_other_password(told, context.security.replication)
     yield from user_findings([topology.nodes], told, context.security, unlike=unlike)
     yield from unread(state.servers, told, context.security)
-    yield from _failover_rights(told, context.security)
-    yield from hello_publishers(context.security)
+    if not topology.standalone:
+        yield from _failover_rights(told, context.security)
+        yield from hello_publishers(context.security)
     if not context.security.closed:
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
     elif rotation is not None:
@@ -73,4 +74,5 @@ def _logins(
         text = (
             f"{len(servers)} servers and {len(sentinels)} Sentinels accept the password, and reject clients without it"
         )
+        text = "the server accepts the password, and rejects clients without it" if topology.standalone else text
         yield Finding("passwords-alike", Severity.OK, topology.name, text)

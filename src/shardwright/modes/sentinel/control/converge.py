@@ -127,7 +127,9 @@ def await_settled(topology: Topology, context: RunContext, *, repairing: bool = 
     state, left = _wait("answers", starting, topology, context)
     if left or state.silences:
         return state
-    patience = 0.0 if repairing else int(dict(topology.options)["down-after-milliseconds"]) / 1000 + GREETINGS
+    patience = 0.0
+    if not repairing and not topology.standalone:
+        patience = int(dict(topology.options)["down-after-milliseconds"]) / 1000 + GREETINGS
     return _wait("answers", lambda s: (unsettled(s), patience + SETTLE_LIMIT * bool(busy(s))), topology, context)[0]
 
 

@@ -29,6 +29,7 @@ _FIXES = {
     "sentinels-disagree": (Fix.LIVE, "the same primary on all Sentinels"),
     "primary-doubted": (Fix.PERSON, "a primary that all Sentinels reach"),
     "role-differs": (Fix.LIVE, "one primary that all other servers copy"),
+    "not-alone": (Fix.PERSON, "a server that no Sentinel watches"),
     "replication-password": (Fix.LIVE, "the password of cluster.yml"),
     "password-open": (Fix.LIVE, "a password"),
     "password-retired": (Fix.LIVE, "the passwords of cluster.yml"),

@@ -37,6 +37,8 @@ def hand_over(topology: Topology, context: RunContext, leaving: Collection[Seat]
 
 def _plan(topology: Topology, state: State, leaving: Collection[Seat]) -> Plan:
     primary = state.primary
+    if topology.standalone:
+        return Plan((), tuple(stranded(seat) for seat in topology.nodes if seat in leaving), "")
     if primary is None or unsettled(state):
         why = unsettled(state) or "the Sentinels name no primary that answers"
         return Plan((), tuple(stranded(seat, why) for seat in topology.nodes if seat in leaving), "")

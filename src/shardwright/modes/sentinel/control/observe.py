@@ -9,7 +9,13 @@ from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.leaving import without_departed
-from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sentinel_questions, server_questions
+from shardwright.modes.sentinel.parsing import (
+    COUNT_WATCHERS,
+    parse_sentinel,
+    parse_server,
+    sentinel_questions,
+    server_questions,
+)
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
 from shardwright.modes.settings.control.read_clients import loads_with_clients
@@ -32,10 +38,8 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
 
     If one gives no view, the state has a `Silence` for it; nothing is raised.
     """
-    servers = dict.fromkeys(
-        topology.all_servers,
-        server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS, *settings])]),
-    )
+    questions = server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS, *settings])])
+    servers = dict.fromkeys(topology.all_servers, (*questions, COUNT_WATCHERS) if topology.standalone else questions)
     sentinels = dict.fromkeys(topology.all_sentinels, sentinel_questions(topology.primary_name))
     views: dict[Seat, ServerView] = {}
     watching: dict[Seat, SentinelView] = {}
@@ -53,7 +57,7 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
                 views[seat] = parse_server(at, answer)
         except (Unreadable, ObservationError) as error:
             silences[seat] = Silence(seat, silence_reason(str(error)), printable(str(error)))
-    return without_departed(topology, State(views, watching, silences))
+    return without_departed(topology, State(views, watching, silences, standalone=topology.standalone))
 
 
 def with_clients(topology: Topology, state: State, transport: Transport) -> State:

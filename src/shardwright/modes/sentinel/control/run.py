@@ -26,15 +26,15 @@ from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.sentinel.control.single_writer import try_writes
 from shardwright.modes.sentinel.fingerprint import basis
-from shardwright.modes.sentinel.plan import plan, refuse_other_names, refuse_silent
+from shardwright.modes.sentinel.plan import changed_setting_hazards, plan, refuse_other_names, refuse_silent
 from shardwright.modes.sentinel.prices import price
+from shardwright.modes.sentinel.standalone import refuse_watched
 from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
 from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.modes.settings.restart_needs import outdated_findings
-from shardwright.modes.settings.setting_hazards import setting_hazards
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,15 +103,16 @@ def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
 
     Raises:
         ObservationError: ``password-refused``.
-        PlanError: ``hazard-not-allowed``, ``primary-renamed``, ``host-vanished``, ``sentinel-moves``.
+        PlanError: ``hazard-not-allowed``, ``primary-renamed``, ``not-alone``, ``host-vanished``, ``sentinel-moves``.
     """
     logins = sentinel_passwords.forecast(topology, context)
     context = logins.context
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
     refuse_other_names(topology, state)
+    refuse_watched(state)
     vanished = vanished_hazards(topology, state)
     state = with_clients(topology, state, context.transport)
-    hazards = setting_hazards(topology, state.staying, lambda _: topology.name)
+    hazards = changed_setting_hazards(topology, state)
     require_consent(Plan((), (*vanished, *logins.hazards, *hazards), ""), context.allowed)
 
 
@@ -203,7 +204,8 @@ def drill(
 def _prove(
     topology: Topology, state: State, context: RunContext, *, canary: bool, extra_findings: Iterable[Finding]
 ) -> Report:
-    context.progress(ProgressEvent(Moment.STARTED, "verify", "every Sentinel's own view"))
+    detail = "the server" if topology.standalone else "every Sentinel's own view"
+    context.progress(ProgressEvent(Moment.STARTED, "verify", detail))
     found = [*extra_findings]
     if canary and state.servers:
         found += try_writes(topology, state, context.transport)

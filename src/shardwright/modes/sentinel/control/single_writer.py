@@ -52,12 +52,14 @@ def try_writes(topology: Topology, state: State, transport: Transport) -> tuple[
             Finding("write-unconfirmed", Severity.ERROR, str(primary), text, "look at the replicas' logs and load"),
         )
     text = f"only {primary} accepted a write, and {count(replicas, 'replica')} confirmed it"
+    text = text if replicas else f"{primary} accepted a write"
     return (Finding("write-confirmed", Severity.OK, str(primary), text),)
 
 
 def _refused(topology: Topology, state: State, heard: Mapping[Seat, Sequence[Reply]]) -> Finding:
     first = next((replies[0] for seat, replies in heard.items() if seat == state.primary), None)
-    why = first.message if isinstance(first, ReplyError) else "no Sentinel names a primary that answers"
+    silent = "it does not answer" if topology.standalone else "no Sentinel names a primary that answers"
+    why = first.message if isinstance(first, ReplyError) else silent
     text = f"no server accepts writes: {why}"
     return Finding(
         "writes-refused", Severity.ERROR, topology.name, text, "fix what the server reports, then verify again"

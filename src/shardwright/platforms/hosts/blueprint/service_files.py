@@ -14,7 +14,7 @@ from shardwright.model.process import SERVER, Process
 from shardwright.platforms.hosts.blueprint.model import File, KernelSetting
 from shardwright.rendering import render
 from shardwright.server.file_quoting import FILTERS
-from shardwright.spec.model import ServiceManager
+from shardwright.spec.model import Mode, ServiceManager
 
 if TYPE_CHECKING:
     from shardwright.platforms.hosts.blueprint.build import Running, Site
@@ -62,6 +62,7 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
         "others": [_launched(site, one) for one in running if one.process.name != SERVER and not one.process.sidecar],
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
         "sentinels": " ".join(site.sentinels) if site.spec.sentinel else "",
+        "standalone": site.spec.mode is Mode.STANDALONE,
         "primary_name": site.spec.sentinel.primary_name if site.spec.sentinel else "",
     }
     found = [_script(site, site.paths.guard, "sh/guard.sh.j2", values)]

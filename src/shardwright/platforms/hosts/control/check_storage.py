@@ -36,7 +36,7 @@ def measure_host(access: HostAccess, host: HostSpec) -> tuple[StorageState, ...]
         raise blind
     for error in stale_errors(subject(host), blueprint, state):
         raise error
-    places = [(blueprint.servers[0].data, StorageUse.DATA)]
+    places = [((blueprint.servers or blueprint.instances)[0].data, StorageUse.DATA)]
     places += [(path, StorageUse.BACKUP) for path in access.spec.backups]
     return tuple(measure(access, host, blueprint, path, use, again=True) for path, use in places)
 

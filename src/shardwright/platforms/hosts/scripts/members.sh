@@ -5,7 +5,7 @@
 # The guard knows the cluster's paths, logins and certificates, so its functions do the talking: this script loads everything
 # that stands before the guard's verbs. Each line of the output is a word, a blank and a text:
 #   absent, unknown   why there is nothing to report
-#   mode              cluster, or sentinel and the name of the primary
+#   mode              cluster, standalone, or sentinel and the name of the primary
 #   tls               yes or no
 #   asked             the address:port whose answer follows, with `>` before each line
 export LC_ALL=C
@@ -19,7 +19,8 @@ find_guard() {
     guard=
     if [ -z "$prefix" ]; then # the services of systemd and OpenRC name it
         guard=$(grep -hso "/[A-Za-z0-9._/@+~-]*/$name/shardwright-guard" \
-            "/etc/systemd/system/shardwright-$name@.service" "/etc/init.d/shardwright-$name"-[0-9]* | head -n 1)
+            "/etc/systemd/system/shardwright-$name@.service" "/etc/systemd/system/shardwright-$name-sentinel@.service" \
+            "/etc/init.d/shardwright-$name"-[0-9]* "/etc/init.d/shardwright-$name"-sentinel-[0-9]* | head -n 1)
     fi
     guard=${guard:-${prefix:-/opt/shardwright}/$name/shardwright-guard}
     [ ! -r "$guard" ] || return 0
@@ -38,6 +39,7 @@ find_servers() { # sets `servers`, the ports of this host
         case $port in *[!0-9]*) continue ;; esac
         [ -r "$file" ] || give_up unknown "$(id -un) can't read $file: add _sudo=True"
         if grep -q '^cluster-enabled' "$file" || [ -f "$config_root/$port.login" ]; then servers="$servers $port"; fi
+        if [ -n "$standalone" ] && [ ! -f "$config_root/$port.sidecar" ]; then servers=$port; fi
     done
     [ -n "$servers" ] || give_up absent "$config_root has no server"
 }
@@ -81,6 +83,13 @@ ask_nodes() { # those of this host; then some of their peers, because the cluste
     done
 }
 
+ask_server() {
+    echo 'mode standalone'
+    paths "$servers"
+    read_conf
+    report "$address:$asked" 'INFO replication'
+}
+
 ask_watchers() {
     printf 'mode sentinel %s\n' "$primary_name"
     secret=$(login_of "$config_root/${servers##* }.login")
@@ -96,12 +105,12 @@ ask_watchers() {
     if ! grep -q '^talk() ' "$guard" || ! grep -q '^verb=' "$guard"; then
         give_up unknown "$guard is of an older shardwright: deploy the cluster once"
     fi
-    sentinels=
+    sentinels='' standalone=''
     eval "$(sed '/^verb=/,$d' "$guard")"
     find_servers
     can_connect || give_up unknown "this host has no $client"
     if [ "$client" = openssl ]; then echo 'tls yes'; else echo 'tls no'; fi
     deadline=$(($(ticks) + seconds * 100))
-    if [ -n "$sentinels" ]; then ask_watchers; else ask_nodes; fi
+    if [ -n "$sentinels" ]; then ask_watchers; elif [ -n "$standalone" ]; then ask_server; else ask_nodes; fi
     exit 0
 ) </dev/null 2>/dev/null || echo "unknown the guard of $name could not be used"

@@ -60,7 +60,9 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
 
 def _memory(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
     """(code, text) if the servers may use more memory than the host has."""
-    limit, servers = _memory_limit(spec), len(blueprint.instances)
+    limit, servers = _memory_limit(spec), len(blueprint.servers)
+    if not servers:
+        return
     saves = bool(spec.persistence.aof or spec.persistence.save)
     fitting = fitting_maxmemory(state.memory_kib * 1024, servers, saves=saves)
     if fitting and not spec.setting("maxmemory", ""):
@@ -144,7 +146,7 @@ def _data_disks(blueprint: Blueprint, state: HostState) -> dict[str, tuple[DiskS
     """By mount point: the file system, and how many data directories it has."""
     disks = dict(state.disks)
     found: dict[str, tuple[DiskState, int]] = {}
-    for instance in blueprint.instances:
+    for instance in blueprint.servers:
         disk = disks.get(disk_place(blueprint, instance))
         if disk is not None:
             found[disk.point] = (disk, found.get(disk.point, (disk, 0))[1] + 1)

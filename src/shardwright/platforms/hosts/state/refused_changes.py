@@ -25,7 +25,8 @@ from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.server.config_lines import values_of
-from shardwright.spec.model import ServiceManager
+from shardwright.spec.model import Mode, ServiceManager
+from shardwright.spec.sentinel import PORT_DISTANCE
 
 PRODUCTS = ("redis", "valkey")
 STOP_FIRST = (
@@ -78,6 +79,15 @@ def _layout(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
     wanted = dict(blueprint.layout)
     running = {i.name for i in blueprint.servers if server_process(i, state, blueprint.manager) is not None}
     other = {(key, was) for name, key, was in state.layout if name in running and was != wanted.get(key, was)}
+    if wanted.get("mode") == Mode.SENTINEL:  # a standalone server gets replicas and Sentinels while it runs
+        other.discard(("mode", Mode.STANDALONE.value))
+    if wanted.get("mode") == Mode.STANDALONE and (("mode", Mode.SENTINEL) in other or _has_sentinel(blueprint, state)):
+        other.discard(("mode", Mode.SENTINEL.value))
+        yield PlanError(
+            "not-alone",
+            f"{who}: {blueprint.cluster} is deployed there with Sentinels, and cluster.yml has mode: standalone",
+            hint="put mode: sentinel back. For the way to one server, see  shardwright explain standalone",
+        )
     for key, was in sorted(other):
         stop = f"with the old value, {STOP_FIRST} with the new one"
         way = "deploy a second cluster, and move the data" if key == "mode" else stop
@@ -86,6 +96,10 @@ def _layout(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
             f"{who}: its servers run with {key}: {was}, and cluster.yml now wants {wanted[key]}",
             hint=f"put {key} in cluster.yml back. To change it: {way}",
         )
+
+
+def _has_sentinel(blueprint: Blueprint, state: HostState) -> bool:
+    return any(server.endpoint.port + PORT_DISTANCE in state.adopted for server in blueprint.servers)
 
 
 def _running(who: str, blueprint: Blueprint, instance: Instance, state: HostState) -> Iterator[ShardwrightError]:

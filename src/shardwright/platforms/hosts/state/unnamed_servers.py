@@ -54,7 +54,7 @@ def _of_servers(blueprint: Blueprint, ports: set[int]) -> list[int]:
     port.
     """
     servers = {i.seat: i.endpoint.port for i in blueprint.servers}
-    distances = {i.endpoint.port - servers[i.seat] for i in blueprint.instances} - {0}
+    distances = {i.endpoint.port - servers[i.seat] for i in blueprint.instances if i.seat in servers} - {0}
     return sorted(port for port in ports if not ports & {port - distance for distance in distances})
 
 

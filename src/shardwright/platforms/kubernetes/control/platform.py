@@ -74,8 +74,15 @@ from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.port_change import refuse_port_change
+from shardwright.platforms.kubernetes.standalone import (
+    NEEDS_SENTINEL,
+    pods_without_sentinel,
+    refuse_shrinking,
+    require_restart_consent,
+)
 from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.appendonly import appendonly_of
+from shardwright.server.config_lines import values_of
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import Access, ClusterSpec
@@ -398,6 +405,7 @@ class KubernetesPlatform:
         pods = read_pods(self.api, self.spec.name)
         claims = read_claims(self.api, self.spec)
         refuse_other_mode(self.spec, claims)
+        refuse_shrinking(self.spec, pods, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
         refuse_image_change(pods.values(), pods_of(self.spec).image, self.allowed)
         refuse_old_engine(self.spec, pods.values())
@@ -457,6 +465,11 @@ class KubernetesPlatform:
         self._wait.until_observed()
         for name in rollout.pods.keys() & rollout.adopting:  # only a new pod reads the consent at once
             self.api.delete("Pod", name, rollout.pods[name].uid)
+        if growing := {pod.name: pod.uid for pod in pods_without_sentinel(self.spec, rollout.pods.values())}:
+            for name, uid in growing.items():
+                self.api.delete("Pod", name, uid)
+                self._written.append(f"restart Pod {name}: {NEEDS_SENTINEL}")
+            self._wait.until_running([*growing], but=growing)
         self._wait.until_running(rollout.names, checked=bool(rollout.claims))
         if not rollout.claims and not all(map(has_new_volume, read_claims(self.api, self.spec).values())):
             self._wait.until_running(rollout.names, checked=True)
@@ -512,6 +525,8 @@ class KubernetesPlatform:
         refuse_redirection(self.spec, (found.get("data") or {}).get(KEY, ""), pods, self.allowed)
         if self.certificates is not None:
             refuse_other_ca(self.api, self.spec.name, self.certificates)
+        for pod in pods_without_sentinel(self.spec, pods):
+            require_restart_consent(pod, values_of(before), self.allowed)
         self._named = start_lines(before)
         wished = appendonly_of(public_configuration(self.spec, self.processes))
         self._appendonly = "" if appendonly_of(before) == wished else appendonly_of(before)

@@ -1,0 +1,73 @@
+"""What differs for a server without replicas and Sentinels (`mode: standalone`): refusals, hazards, findings. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from shardwright.errors import PlanError
+from shardwright.model.plan import Hazard
+from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
+from shardwright.model.wording import count
+from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.topology import Topology
+
+
+def refuse_watched(state: State) -> None:
+    """Reject a standalone server that is part of a larger deployment. Its Sentinels could make it a replica any time.
+
+    Raises:
+        PlanError: ``not-alone``.
+    """
+    for seat, view in state.servers.items() if state.standalone else ():
+        if view.watchers:
+            found = f"is watched by {count(view.watchers, 'Sentinel')}"
+        elif view.primary is not None and view.primary_link_up:
+            found = f"is a replica of {state.called(view.primary)}"
+        else:
+            continue
+        raise PlanError(
+            "not-alone",
+            f"{seat} {found}, and cluster.yml has mode: standalone",
+            hint="put mode: sentinel back. For the way to one server, see  shardwright explain standalone",
+        )
+
+
+def promotion_hazards(state: State) -> Iterator[Hazard]:
+    """A hazard if the only server is a replica. Its primary is out of reach, so nothing shows whose data is newer."""
+    for seat, view in state.servers.items() if state.standalone else ():
+        if view.primary is not None and view.keys:
+            text = (
+                f"{seat} is a replica of {state.called(view.primary)}, which it does not reach; "
+                "writes that it has not copied from there would be lost"
+            )
+            yield Hazard("discards-writes", seat.name, text)
+
+
+def restart_hazards(server: Seat, state: State) -> Iterator[Hazard]:
+    """The hazards of restarting the only server."""
+    view, keys = state.servers[server], count(state.servers[server].keys, "key")
+    yield Hazard(
+        "restarts-without-replica",
+        server.name,
+        f"{server} must be restarted and has no replica: it serves no client until it has loaded its {keys} "
+        "(to leave it as it runs: --data restart=no)",
+    )
+    if view.keys and not view.aof_enabled and not view.settings.get("save", "unknown"):
+        text = f"{server} keeps nothing on disk and has no replica: a restart deletes its {keys}"
+        yield Hazard("restart-loses-keys", server.name, text)
+
+
+def standalone_findings(topology: Topology, state: State) -> Iterator[Finding]:
+    """The server must be a primary that no Sentinel watches. Always says that nothing replaces it."""
+    for seat, view in state.servers.items():
+        if view.primary is not None:
+            text = f"{seat} says that it is a replica of {state.called(view.primary)}, wanted a primary"
+            yield Finding("role-differs", Severity.ERROR, seat.name, text, "to keep its data: REPLICAOF NO ONE")
+        elif view.watchers:
+            text = f"{seat} is watched by {count(view.watchers, 'Sentinel')}, and cluster.yml has mode: standalone"
+            yield Finding("not-alone", Severity.ERROR, seat.name, text, "write mode: sentinel, or stop them")
+        else:
+            yield Finding("roles-confirmed", Severity.OK, seat.name, f"{seat} says that it is a primary")
+    text = f"there is no failover: while {topology.nodes[0]} is down, clients get errors; its disk has the only copy"
+    yield Finding("no-failover", Severity.INFO, topology.name, text, "make backups; for failover, use mode: sentinel")

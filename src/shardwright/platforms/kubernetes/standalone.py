@@ -1,0 +1,60 @@
+"""Changes between one pod (`mode: standalone`) and pods with Sentinels. Pure.
+
+A running pod can't get a Sentinel's container. And new pods start no server until all Sentinels have answered, because
+a silent pod may have the data. So the only pod restarts before it has a replica.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+
+from shardwright.errors import PlanError
+from shardwright.model.consent import missing_consent
+from shardwright.model.plan import Hazard
+from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.spec.model import ClusterSpec, Mode
+
+NEEDS_SENTINEL = "it gets a Sentinel"
+
+
+def refuse_shrinking(spec: ClusterSpec, pods: Mapping[str, PodState], claims: Collection[str]) -> None:
+    """Reject `mode: standalone` for pods with Sentinels, or for their volumes: any of them may have the newest data.
+
+    Raises:
+        PlanError: ``not-alone``.
+    """
+    if spec.mode is not Mode.STANDALONE:
+        return
+    found = [f"Pod {name}" for name, pod in pods.items() if "sentinel" in pod.containers]
+    found = found or [name for name in claims if name.startswith("data-") and not name.endswith("-0")]
+    if found:
+        raise PlanError(
+            "not-alone",
+            f"cluster.yml has mode: standalone, and these belong to mode: sentinel: {', '.join(sorted(found))}",
+            hint="put mode: sentinel back. For the way to one server, see  shardwright explain standalone",
+        )
+
+
+def pods_without_sentinel(spec: ClusterSpec, pods: Iterable[PodState]) -> list[PodState]:
+    """The pod of a standalone server, if `spec` asks for Sentinels now; else empty."""
+    return [pod for pod in pods if spec.sentinel and pod.containers and "sentinel" not in pod.containers]
+
+
+def require_restart_consent(pod: PodState, configuration: Mapping[str, str], allowed: Collection[str]) -> None:
+    """Ask for consent before the only pod restarts. `configuration` has the settings that it was deployed with.
+
+    Raises:
+        PlanError: ``hazard-not-allowed``.
+    """
+    if not pod.running or pod.leaving:
+        return
+    text = (
+        f"{pod.name} must be restarted to get its Sentinel, and has no replica yet. From then on, clients must ask "
+        "the Sentinels for the primary, or use haproxy"
+    )
+    hazards = [Hazard("restarts-without-replica", pod.name, text)]
+    if configuration.get("appendonly") != "yes" and not configuration.get("save"):
+        text = f"{pod.name} keeps nothing on disk: the restart deletes its keys (deploy with persistence first)"
+        hazards.append(Hazard("restart-loses-keys", pod.name, text))
+    if refusal := missing_consent(hazards, allowed, "the change to mode: sentinel"):
+        raise refusal
