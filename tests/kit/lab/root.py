@@ -16,10 +16,11 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from tests.kit.lab import sources
+from tests.kit.lab.added_layers import ADDED_LAYERS
 from tests.kit.lab.common import TOOLS, cache_dir, install_tools, locked, run
 from tests.kit.lab.seed import SEED_SCRIPT, seed_files
 
-SUITES = ("bookworm", "trixie")
+SUITES = ("bookworm", "trixie", *ADDED_LAYERS)
 BASE_PACKAGES = "systemd,systemd-sysv,dbus,openssh-server,python3-minimal,iproute2,ca-certificates,sudo,procps,netbase"
 DEBOOTSTRAP_RECIPE = 1
 
@@ -33,10 +34,11 @@ class Layers:
 
     seed: Path
     root: Path
+    added: tuple[Path, ...] = ()
 
     def paths(self) -> list[str]:
         """The layers in the order for overlayfs' lowerdir."""
-        return [str(self.seed), str(self.root)]
+        return [*map(str, self.added), str(self.seed), str(self.root)]
 
 
 def ssh_key() -> Path:
@@ -57,6 +59,8 @@ def missing_tools(tools: Iterable[str] = TOOLS) -> list[str]:
 
 def ensure_layers(suite: str = "bookworm", say: Callable[[str], None] = lambda text: None) -> Layers:
     """The cached layers of a Debian suite. If they are missing, they are built, which takes one to two minutes."""
+    if suite in ADDED_LAYERS:
+        return _with_added_layer(suite, say)
     cache = cache_dir()
     with locked(cache / "tools.lock", limit=1800):
         missing = missing_tools()
@@ -75,8 +79,19 @@ def ensure_layers(suite: str = "bookworm", say: Callable[[str], None] = lambda t
         seed = cache / f"seed-{suite}-{_digest(root.name, SEED_SCRIPT, files)}"
         if not seed.exists():
             say(f"seed layer for {suite} (about half a minute, once)")
-            _build_seed(root, files, archive.keyring, seed)
+            _build_layer([str(root)], files, SEED_SCRIPT, archive.keyring, seed)
     return Layers(seed, root)
+
+
+def _with_added_layer(suite: str, say: Callable[[str], None]) -> Layers:
+    base, recipe = ADDED_LAYERS[suite]
+    below = ensure_layers(base, say)
+    layer = cache_dir() / f"seed-{suite}-{_digest(below.paths(), recipe)}"
+    with locked(cache_dir() / f"build-{suite}.lock", limit=1800):
+        if not layer.exists():
+            say(f"layer for {suite} (once)")
+            _build_layer(below.paths(), {}, recipe, sources.debian_archive().keyring, layer)
+    return Layers(below.seed, below.root, (layer, *below.added))
 
 
 def _digest(*recipe: object) -> str:
@@ -110,13 +125,13 @@ def _build_root(suite: str, archive: sources.Archive, final: Path) -> None:
     work.rename(final)
 
 
-def _build_seed(root: Path, files: dict[str, tuple[int, str]], keyring: Path, final: Path) -> None:
+def _build_layer(below: list[str], files: dict[str, tuple[int, str]], recipe: str, keyring: Path, final: Path) -> None:
     work = _fresh(final)
     for name in ("upper", "work", "merged", "files"):
         (work / name).mkdir()
     merged = work / "merged"
     script = [
-        f"mount -t overlay overlay -o lowerdir={root},upperdir={work}/upper,workdir={work}/work {merged}",
+        f"mount -t overlay overlay -o lowerdir={':'.join(below)},upperdir={work}/upper,workdir={work}/work {merged}",
         f"mount -t proc proc {merged}/proc",
         f"mount --rbind /dev {merged}/dev",
         f"mount -t tmpfs tmpfs {merged}/run",
@@ -127,7 +142,7 @@ def _build_seed(root: Path, files: dict[str, tuple[int, str]], keyring: Path, fi
     for number, (target, (mode, text)) in enumerate(sorted(files.items())):
         (work / "files" / str(number)).write_text(text)
         script.append(f"install -D -m {mode:o} {work}/files/{number} {merged}{target}")
-    script.append(f"chroot {merged} /bin/sh -e <<'SEED'\n{SEED_SCRIPT}\nSEED")
+    script.append(f"chroot {merged} /bin/sh -e <<'SEED'\n{recipe}\nSEED")
     run(*ISOLATED, "sh", "-e", stdin="\n".join(script) + "\n", timeout=900)
     (work / "upper").rename(final)
     shutil.rmtree(work)
