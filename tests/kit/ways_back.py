@@ -220,6 +220,11 @@ OF_A_CLUSTER = {
     "password alone": values("security.password", env("B"), env("C"), refused="password-refused"),
     "open": values("security", {"open": True}, refused="password-refused"),
     "TLS alone": values("tls", {}, {"port_offset": 10}, refused="tls-changed"),
+    "firewall without systemd": values(  # tests/integration/test_firewall_lab.py goes this way on real hosts
+        "firewall",
+        *({name: [f"192.0.2.{n}"] for name in ("clients", "metrics", "members")} for n in (1, 2)),
+        refused="firewall-needs-systemd",
+    ),
     "instances": values("hosts.0.instances", 7, 8, says="servers-unnamed", stays=_THEIR_DATA),
     "programs and logs": way(
         *({"paths.prefix": f"./base/old-{n}", "paths.log": f"./base/old-logs-{n}"} for n in (1, 2)), stays="/base/old-"

@@ -26,6 +26,7 @@ CONSENTS = frozenset(
         "keeps-data-on-slow-storage",
         "kills-primary",
         "leaves-other-cluster",
+        "locks-out-clients",
         "loses-shard",
         "makes-ca-in-ci",
         "moves-most-slots",

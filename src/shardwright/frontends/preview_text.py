@@ -10,6 +10,7 @@ from shardwright.report.placement_text import (
     hosts_text,
     placement_json,
     placement_text,
+    ports_text,
     servers_awaited,
     servers_missing,
 )
@@ -26,6 +27,8 @@ def preview_text(seen: Preview, *, full: bool = False) -> str:
     shown = [place for place in seen.places if place.changes or not (told or place.settled)]
     if shown:
         parts.append(hosts_text(shown, full=full))
+    if _is_first(seen) and (ports := ports_text(seen.places)):
+        parts.append(ports)
     if seen.restores:
         return "\n".join(parts)
     if seen.servers is not None and seen.servers.made.empty and not _settled(seen):

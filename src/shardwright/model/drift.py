@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class Truth(StrEnum):
-    """What differs: the nodes' view of the cluster, a server's settings, a file, the kernel, a service, the engine."""
+    """What differs: the nodes' view of the cluster, a server's settings, or a part of a host."""
 
     CLUSTER = "cluster"
     SERVER = "server"
@@ -18,6 +18,7 @@ class Truth(StrEnum):
     KERNEL = "kernel"
     SERVICE = "service"
     ENGINE = "engine"
+    FIREWALL = "firewall"
 
 
 class Fix(StrEnum):

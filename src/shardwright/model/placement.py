@@ -43,6 +43,15 @@ class HostResources:
 
 
 @dataclass(frozen=True, slots=True)
+class NeededPorts:
+    """TCP ports that a firewall must open, what they are for, and who must reach them; all in words."""
+
+    ports: str
+    purpose: str
+    sources: str
+
+
+@dataclass(frozen=True, slots=True)
 class PlaceForecast:
     """What a deploy would do at one place, such as a host.
 
@@ -53,6 +62,7 @@ class PlaceForecast:
         unseen: why the place could not be checked; None if it was.
         warnings: what to consider before the deploy.
         running: names of the servers that run there already; empty if that is not known.
+        ports: those that the user must open there.
     """
 
     place: str
@@ -61,6 +71,7 @@ class PlaceForecast:
     unseen: ShardwrightError | None = None
     warnings: tuple[str, ...] = ()
     running: tuple[str, ...] = ()
+    ports: tuple[NeededPorts, ...] = ()
 
     @property
     def errors(self) -> tuple[ShardwrightError, ...]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from shardwright.errors import ShardwrightError
-from shardwright.model.placement import PlacedServer, PlaceForecast, Placement
+from shardwright.model.placement import NeededPorts, PlacedServer, PlaceForecast, Placement
 from shardwright.model.wording import count, printable
 from shardwright.report.columns import columns
 
@@ -29,9 +29,25 @@ def hosts_text(forecasts: Iterable[PlaceForecast], *, full: bool = False) -> str
         alike.setdefault(tuple(_said(forecast, full)), []).append(forecast.place)
     lines = []
     for said, places in alike.items():
-        names = ", ".join(places[:SHOWN]) + (f" and {len(places) - SHOWN} more" if len(places) > SHOWN else "")
-        lines += [f"{names}:", *(f"  {line}" for line in said)]
+        lines += [f"{_names(places)}:", *(f"  {line}" for line in said)]
     return "".join(f"{printable(line)}\n" for line in lines)
+
+
+def ports_text(forecasts: Iterable[PlaceForecast]) -> str:
+    """The ports that the user must open; empty if there are none. Hosts with the same ports share a row."""
+    alike: dict[NeededPorts, list[str]] = {}
+    for forecast in forecasts:
+        for needed in forecast.ports:
+            alike.setdefault(needed, []).append(forecast.place)
+    if not alike:
+        return ""
+    rows = [(needed.ports, needed.purpose, _names(places), needed.sources) for needed, places in alike.items()]
+    title = "open these ports in your firewalls, or let the deploy do it with  firewall:  in cluster.yml"
+    return "\n".join([title, *(f"  {line}" for line in columns(("TCP port", "use", "on", "to"), rows))]) + "\n"
+
+
+def _names(places: list[str]) -> str:
+    return ", ".join(places[:SHOWN]) + (f" and {len(places) - SHOWN} more" if len(places) > SHOWN else "")
 
 
 def placement_json(placement: Placement) -> dict[str, Any]:
@@ -61,6 +77,7 @@ def hosts_json(forecasts: Iterable[PlaceForecast]) -> list[dict[str, Any]]:
             "refused": [_error_json(error) for error in forecast.refusals],
             "unseen": _error_json(forecast.unseen) if forecast.unseen is not None else None,
             "warnings": list(forecast.warnings),
+            "ports": [{"ports": n.ports, "use": n.purpose, "to": n.sources} for n in forecast.ports],
         }
         for forecast in forecasts
     ]

@@ -19,10 +19,10 @@ class HostDrift:
         rows: differences that were found on hosts.
         files: configuration files, by server.
         starts: how servers were started.
-        unseen: what this platform does not compare.
+        unseen: what was not compared.
     """
 
     rows: tuple[Drift, ...] = ()
     files: Mapping[Seat, ConfigFile] = field(default_factory=dict)
     starts: Mapping[Seat, StartState] = field(default_factory=dict)
-    unseen: tuple[Truth, ...] = ()
+    unseen: tuple[Truth, ...] = (Truth.FIREWALL,)

@@ -19,6 +19,7 @@ from pydantic import TypeAdapter, ValidationError
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
 from shardwright.spec.expose_schema import ExposeSection
+from shardwright.spec.firewall_schema import FirewallSection
 from shardwright.spec.model import Mode, Platform
 from shardwright.spec.names import nearest
 from shardwright.spec.pasted_text import AS_FIELDS
@@ -92,6 +93,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("tls", "ca_password"): PasswordSection,
     ("exporter",): ExporterSection,
     ("haproxy",): HaproxySection,
+    ("firewall",): FirewallSection,
     ("paths",): PathsSection,
     ("sentinel",): SentinelSection,
     ("kubernetes",): KubernetesSection,

@@ -29,6 +29,7 @@ MEANINGLESS = {
     "storage": "each pod has a volume: kubernetes.storage",
     "mounts": "each pod has a volume: kubernetes.storage",
     "service_manager": "the kubelet starts the containers",
+    "firewall": "write kubernetes.networkPolicy",
     "transport": "write kubernetes.access",
     "paths": "the directories in a container are fixed",
     "user": "the containers run as user 999, or as kubernetes.securityContext says",

@@ -14,7 +14,18 @@ from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec import checks, kubernetes, mappings, sentinel, sidecar_checks, standalone, storage, tls, users
+from shardwright.spec import (
+    checks,
+    firewall,
+    kubernetes,
+    mappings,
+    sentinel,
+    sidecar_checks,
+    standalone,
+    storage,
+    tls,
+    users,
+)
 from shardwright.spec import security as spec_security
 from shardwright.spec.draft import Draft, FindHosts, draft
 from shardwright.spec.model import (
@@ -124,6 +135,7 @@ def loads(
         sentinel.check(made)
         standalone.check(made)
         sidecar_checks.check(made)
+        firewall.check(made)
         known = (os.environ if env is None else env) if passwords else None
         if read_secret is not None and not made.problems and (pods := kubernetes.section_of(made)):
             made.read_secret = cache(partial(read_secret, pods))
@@ -173,6 +185,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         sentinel=sentinel.section_of(made),
         exporter=sidecar_checks.section_of(made, "exporter"),
         haproxy=sidecar_checks.section_of(made, "haproxy"),
+        firewall=firewall.section_of(made),
         from_inventory=bool(made.inventory_names),
     )
 

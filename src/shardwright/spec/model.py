@@ -17,6 +17,7 @@ from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.spec.backup_schedule import BackupSchedule
 from shardwright.spec.expose_model import Expose
+from shardwright.spec.firewall_model import FirewallSpec
 from shardwright.spec.mounts import MountSpec
 from shardwright.spec.policy_model import DEFAULT_IDS, NetworkRules, Patch, pod_security
 from shardwright.spec.sidecars import Sidecar
@@ -409,6 +410,7 @@ class ClusterSpec:
     exporter: Sidecar | None = None
     haproxy: Sidecar | None = None
     backup: BackupSchedule | None = None
+    firewall: FirewallSpec | None = None
     from_inventory: bool = False
     """Whether an inventory gave the hosts."""
 

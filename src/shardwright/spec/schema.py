@@ -14,6 +14,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, InstanceOf, model_v
 from shardwright.model.secret import Secret
 from shardwright.spec import names, single_values
 from shardwright.spec.expose_schema import ExposeSection
+from shardwright.spec.firewall_schema import FirewallSection
 from shardwright.spec.inventory import Tool
 from shardwright.spec.model import (
     Access,
@@ -349,6 +350,9 @@ class SpecSection(Section):
     )
     haproxy: Annotated[HaproxySection | None, _OPTIONAL] = Field(
         default=None, description="true, or how clients reach the proxies"
+    )
+    firewall: Annotated[FirewallSection | None, _OPTIONAL] = Field(
+        default=None, description="who may connect, such as {clients: [192.0.2.0/24]}"
     )
     service_manager: Annotated[str, AfterValidator(word(ServiceManager))] = Field(
         default="auto", description="auto or a manager"

@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from shardwright.app.environment import Environment
-from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies
 from shardwright.app.hosts.configure_host import apply_changes, inspect_host
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.session import Session
@@ -38,8 +38,12 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
 from shardwright.platforms.hosts.control.try_guards import try_guards
+from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
+from shardwright.platforms.hosts.firewall.refusals import unreadable
+from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import preflight
@@ -58,6 +62,7 @@ SUPPLIABLE = frozenset(
         "address-not-there",
         "disk-full",
         "distribution-service-running",
+        "nft-missing",
         "no-systemd",
         "open-files-low",
         "openssl-missing",
@@ -69,6 +74,7 @@ SUPPLIABLE = frozenset(
     }
 )
 """Refusals of a host that the user's own steps before a deploy may remove."""
+FIREWALL_PROOF = "Connect through the firewalls"
 
 
 @contextmanager
@@ -167,10 +173,12 @@ class HostSite:
         changes = [change.text for change in wanted]
         if waiting := awaits_program(*host.blueprint_and_state):  # first: it affects clients, and long lists are cut
             changes.insert(0, f"restart {', '.join(waiting)} with the new program at the end, one host at a time")
+        changes += firewall.later_changes(*host.blueprint_and_state)
         warnings = [f"{text} [{code}]" for text, code in host.warnings.items()]
         warnings += [f"unless your earlier steps change that, the run stops: {e.message} [{e.code}]" for e in doubts]
         running = tuple(seat.name for seat in check_passwords.running_seats([host], session.environment.servers))
-        return PlaceForecast(name, tuple(changes), tuple(refusals), warnings=tuple(warnings), running=running)
+        ports = needed_ports(self.access.spec, host.blueprint_and_state[0])
+        return PlaceForecast(name, tuple(changes), tuple(refusals), None, tuple(warnings), running, ports)
 
     def rewriting(self, session: Session) -> tuple[Seat, ...]:
         """See `Site.rewriting`. An inventory may have lost a host, so its servers are always asked first."""
@@ -180,8 +188,14 @@ class HostSite:
 
     def prepare(self, session: Session) -> None:
         """See `Site.prepare`."""
+        unproved = [host.spec for host in self.included if needs_proof(*host.blueprint_and_state)]
         for stage in Stage:
             self.change(session, stage.value, lambda host, stage=stage: host.wanted().of(stage))  # type: ignore[misc]
+        if unproved:
+            session.progress(ProgressEvent(Moment.STARTED, FIREWALL_PROOF, count(len(unproved), "host")))
+            sources = [host.spec for host in self.included]
+            prove_firewall(self._shell, self.access.blueprints, sources, unproved, self._firewall_not_probed)
+            session.progress(ProgressEvent(Moment.FINISHED, FIREWALL_PROOF))
 
     def outside_findings(self, session: Session, report: Report) -> tuple[Finding, ...]:  # noqa: ARG002 - as in `Site`
         """None: all clients use the addresses of the hosts."""
@@ -202,9 +216,16 @@ class HostSite:
             self.access.look(host)
             return host.wanted(settled=True).of(Stage.FILES)
 
+        def former_members(host: HostInspection) -> Sequence[Change]:
+            if not needs_closing(*host.blueprint_and_state):
+                return ()
+            self.access.look(host)
+            return firewall.closing(host, session.request.allow)
+
         self.change(session, "Back up nodes.conf", copies)
         if not self._left_out:
             self.change(session, "Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))
+            self.change(session, "Finish firewall rules", former_members)
         self.change(session, "Finish configuration", deferred_files)
 
     def data(self, session: Session) -> tuple[str, bool]:  # noqa: ARG002 - as in `Site`
@@ -254,6 +275,8 @@ class HostSite:
 
     def _removal_refusals(self, session: Session, host: HostInspection) -> Iterable[ShardwrightError]:
         if errors := removal_refusals(host.spec, *host.blueprint_and_state):
+            return errors
+        if errors := tuple(unreadable(host.spec, host.blueprint_and_state[1])):
             return errors
         if session.request.confirm_data is not None:  # then running servers are no hazard
             return ()
@@ -320,6 +343,9 @@ class HostSite:
 
     def _bus_not_probed(self, spec: HostSpec, text: str) -> None:
         next(host for host in self.inspections if host.spec.name == spec.name).warn("bus-not-probed", text)
+
+    def _firewall_not_probed(self, spec: HostSpec, text: str) -> None:
+        next(host for host in self.inspections if host.spec.name == spec.name).warn("firewall-not-probed", text)
 
     def _fault(self, target: DrillTarget, seconds: float) -> Fault:
         from shardwright.platforms.hosts.control.host_fault import HostFault  # only drills need its imports

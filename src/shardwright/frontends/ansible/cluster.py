@@ -25,6 +25,8 @@ from shardwright.frontends.ansible.results import Result
 from shardwright.frontends.ansible.runs import LEFT_OUT, front_end_of, result_of, run_request
 from shardwright.model.plan import worded
 from shardwright.model.run import Command
+from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
 
 
 def form(
@@ -60,7 +62,9 @@ def form(
         cluster.lock.release()
     with _session(cluster, hosts, request, lock=lock) as session:
         session.admitted = tuple(admitted)
-        outcome = run_stages(session, (preview,) if check else deploy.APPLY)
+        outcome = run_stages(
+            session, (preview,) if check else (partial(_prove_firewall, cluster, hosts), *deploy.APPLY)
+        )
     changed = outcome.proof.changed if outcome.proof is not None else outcome.changed  # hosts report their own changes
     return result_of(cluster, request, outcome) | {"changed": changed}
 
@@ -87,6 +91,19 @@ def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = ()
         run_stages(session, (partial(deploy.admit, running=running),))
     steps = worded(session.admitting)
     return {"changed": bool(steps), "steps": list(steps)}
+
+
+def _prove_firewall(cluster: PlayCluster, hosts: HostResults, session: Session) -> None:
+    """Connects from the hosts of the play to those whose firewall it has changed."""
+    environment = cluster.environment
+    inspected, unproved = host_results.inspected_hosts(hosts), host_results.unproved_hosts(hosts)
+    prove_firewall(
+        HostShell(cluster.connections),
+        environment.blueprints,
+        [host for host in environment.spec.hosts if host.name in inspected],
+        [host for host in environment.spec.hosts if host.name in unproved],
+        lambda host, text: session.warn(f"{host.name}: {text} [firewall-not-probed]"),
+    )
 
 
 @contextmanager

@@ -72,5 +72,10 @@ def inspected_hosts(results: HostResults) -> list[str]:
     return list(dict.fromkeys(name for name, result in _each(results) if "rewritten" in result))
 
 
+def unproved_hosts(results: HostResults) -> list[str]:
+    """The hosts whose firewall rules this play changes, or that were never proved."""
+    return [name for name, result in _each(results) if result.get("unproved")]
+
+
 def _each(results: HostResults) -> Iterator[tuple[str, Mapping[str, Any]]]:
     return ((name, r) for name, found in results.items() for r in found)

@@ -12,7 +12,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import asdict, replace
 from typing import Any
 
-from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies
 from shardwright.app.hosts.configure_host import apply_changes as bringing
 from shardwright.app.hosts.configure_host import inspect_host
 from shardwright.app.hosts.hosts_over_ssh import hosts_platform
@@ -31,13 +31,14 @@ from shardwright.platforms.hosts.changes.removal import unused_certificates
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
+from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.spec.model import HostSpec
 
 STAGES: Mapping[str, Stage] = {stage.name.lower(): stage for stage in Stage}
 _GROUPS = (
     (Stage.ENGINE,),
     (Stage.MOUNTS,),
-    (Stage.OWNERSHIP, Stage.FILES, Stage.KERNEL),
+    (Stage.OWNERSHIP, Stage.FIREWALL, Stage.FILES, Stage.KERNEL),
     (Stage.SERVICES,),
     (Stage.IDENTITIES,),
 )
@@ -129,6 +130,8 @@ def look(
         "rewritten": [i.name for i in check_passwords.servers_with_new_config(blueprint, state)],
         "deferred": list(found.deferred),
         "unused": [change.text for change in unused_certificates(blueprint, state)],
+        "unproved": needs_proof(blueprint, state),
+        "unclosed": needs_closing(blueprint, state),
         "clock": list(task.inspection.clock),
         "notes": [[code, text] for text, code in task.inspection.warnings.items()],
         "warnings": [f"{host.name}: {text} [{code}]" for text, code in task.inspection.warnings.items()],
@@ -184,7 +187,7 @@ def keep(
 ) -> Result:
     """Updates the copies of nodes.conf on a host, if the cluster has changed or the copies are outdated.
 
-    Also removes certificates that are no longer used. A play that leaves hosts out does not switch TLS off, and keeps them.
+    Also removes certificates and firewall rules that are no longer used. A play that leaves hosts out keeps them.
 
     Args:
         cluster: the cluster of the play.
@@ -198,7 +201,7 @@ def keep(
     ids, changed = formed.get("nodes", {}), bool(formed.get("changed"))
     whole = formed.get("verdict") == Verdict.PROVED and all(f["code"] != "host-left-out" for f in formed["findings"])
     stale = bool(ids) and not (looked and not changed and looked.get("unkept") == [])
-    if not stale and not (whole and (not looked or looked.get("unused"))):
+    if not stale and not (whole and (not looked or looked.get("unused") or looked.get("unclosed"))):
         return {"changed": False, "host": host.name, "done": []}
     task = _Task(cluster, host)
     task.look(needs_consent=False)
@@ -207,8 +210,11 @@ def keep(
     seen = task.inspection.blueprint_and_state
     copies = nodes_conf_copies.copy_changes(*seen, who, changed=changed) if stale else ()
     found = (*copies, *(unused_certificates(*seen) if whole else ()))
+    known_warnings = set(task.inspection.warnings)
+    found += tuple(firewall.closing(task.inspection, ())) if whole and looked and looked.get("unclosed") else ()
     done = task.bring(found, 0) if found else []
-    return {"changed": bool(done), "host": host.name, "done": done}
+    warnings = [f"{host.name}: {t} [{code}]" for t, code in task.inspection.warnings.items() if t not in known_warnings]
+    return {"changed": bool(done), "host": host.name, "done": done} | ({"warnings": warnings} if warnings else {})
 
 
 def _needed(looked: Mapping[str, Any], stages: Iterable[str], settled: bool) -> bool:

@@ -31,8 +31,8 @@ options:
     description: What to configure. Stages always run in the order listed here.
     type: list
     elements: str
-    choices: [engine, mounts, ownership, files, kernel, services, identities]
-    default: [engine, mounts, ownership, files, kernel, services, identities]
+    choices: [engine, mounts, ownership, firewall, files, kernel, services, identities]
+    default: [engine, mounts, ownership, firewall, files, kernel, services, identities]
 """
 
     ALLOW = r"""

@@ -47,7 +47,7 @@ EXAMPLES = r"""
 - name: Configure the host
   shardwright.deploy.configure_host:
     spec: inventories/staging/cluster.yml
-    stages: [engine, ownership, files, kernel]
+    stages: [engine, ownership, firewall, files, kernel]
 """
 
 RETURN = r"""

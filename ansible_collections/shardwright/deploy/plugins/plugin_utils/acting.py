@@ -19,7 +19,7 @@ else:
     MISSING = ""
 
 
-STAGES = ("engine", "mounts", "ownership", "files", "kernel", "services", "identities")
+STAGES = ("engine", "mounts", "ownership", "firewall", "files", "kernel", "services", "identities")
 
 
 class Acting(ActionBase):

@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     User,
 )
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
+from shardwright.platforms.hosts.firewall.wanted import rules_of
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 from shardwright.spec.mounts import NFS_OPTIONS, MountSpec
@@ -120,7 +121,7 @@ def blueprint(
         for seat, at in seats.items()
         for process in processes[seat]
     ]
-    return Blueprint(
+    made = Blueprint(
         cluster=spec.name,
         host=host,
         manager=site.manager,
@@ -144,6 +145,7 @@ def blueprint(
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
     )
+    return replace(made, firewall=rules_of(spec, made))
 
 
 def _site(spec: ClusterSpec, host: str, engine: EngineInstall) -> Site:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.process import SERVER, beside
 from shardwright.model.seat import Seat
+from shardwright.platforms.hosts.firewall.rules import Rules
 from shardwright.spec.model import ServiceManager
 
 
@@ -174,6 +175,7 @@ class Blueprint:
             and OpenRC.
         ca: file of the CAs that the servers trust; empty without TLS.
         layout: fields of `cluster.yml` that can't change while a server runs, with their values.
+        firewall: who may reach the ports; None if `cluster.yml` leaves that to the user.
     """
 
     cluster: str
@@ -192,6 +194,7 @@ class Blueprint:
     control: str = ""
     ca: str = ""
     layout: tuple[tuple[str, str], ...] = ()
+    firewall: Rules | None = None
 
     @property
     def encrypted(self) -> bool:

@@ -102,6 +102,17 @@ class Seed:
     size: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class FirewallChange:
+    """Call a function of `firewall.sh`. `name`, `wanted` and `found` are for the drift report; `rules` counts them."""
+
+    words: tuple[str, ...]
+    name: str
+    wanted: str
+    found: str
+    rules: int = 0
+
+
 Action = (
     InstallPackages
     | InstallBundle
@@ -118,6 +129,7 @@ Action = (
     | ReloadManager
     | Remove
     | Seed
+    | FirewallChange
     | Directory
     | File
     | Mount

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.changes.actions import (
+    FirewallChange,
     InstallBundle,
     InstallPackages,
     RestartInstances,
@@ -30,10 +31,12 @@ BATCH_SECONDS = 120
 INSTALL_SECONDS = 900
 STOP_SECONDS = 1000
 """systemd gives a server 15 minutes to save its last snapshot."""
+RULE_SECONDS = 5
+"""ufw takes one rule at a time."""
 SLOWEST_DISK = 5e6
 """Bytes per second."""
 SHOWN = 3
-FORESEEN = frozenset({Stage.OWNERSHIP, Stage.FILES, Stage.KERNEL, Stage.SERVICES, Stage.IDENTITIES})
+FORESEEN = frozenset({Stage.OWNERSHIP, Stage.FIREWALL, Stage.FILES, Stage.KERNEL, Stage.SERVICES, Stage.IDENTITIES})
 """Stages after which the host is not inspected again, because no later stage depends on their result."""
 
 
@@ -50,6 +53,7 @@ def batch_timeout(found: Sequence[Change], blueprint: Blueprint, wait: int) -> f
     limit = BATCH_SECONDS + start_seconds(blueprint) * starts
     limit += INSTALL_SECONDS + wait if installs else 0
     limit += int(sum(c.action.size for c in found if isinstance(c.action, Seed)) / SLOWEST_DISK)
+    limit += RULE_SECONDS * sum(c.action.rules for c in found if isinstance(c.action, FirewallChange))
     return limit + (STOP_SECONDS if stops else 0)
 
 

@@ -25,6 +25,7 @@ from shardwright.platforms.hosts.changes.actions import (
     AcceptMove,
     CreateUser,
     EnableInstances,
+    FirewallChange,
     InstallBundle,
     InstallPackages,
     MarkInstances,
@@ -39,6 +40,7 @@ from shardwright.platforms.hosts.changes.actions import (
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
+from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, script_text
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
@@ -88,6 +90,8 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     names = _LIBRARY + (("remove.sh", "prune.sh") if removes else ())
     library = [script_text(name) for name in names]
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
+    if any(isinstance(c.action, FirewallChange) for c in changes):
+        library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
 
 
@@ -172,7 +176,7 @@ class _Writer:
                 return self._packages(number, packages, suite or "", versions or self.blueprint.engine.versions)
             case InstallBundle():
                 return self._bundle(number)
-            case Remove(words) | Seed(words):
+            case Remove(words) | Seed(words) | FirewallChange(words):
                 return self._call("step", number, *words)
             case ReloadManager():
                 return self._call("step", number, "reload")

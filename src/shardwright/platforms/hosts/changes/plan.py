@@ -40,6 +40,7 @@ from shardwright.platforms.hosts.changes.actions import (
     StartInstances,
 )
 from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_restorable
+from shardwright.platforms.hosts.firewall import changes as firewall
 from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
 from shardwright.platforms.hosts.state.model import HostState, PathState
@@ -60,6 +61,7 @@ class Stage(StrEnum):
     ENGINE = "Install engine"
     MOUNTS = "Mount storage"
     OWNERSHIP = "Create user and directories"
+    FIREWALL = "Firewall rules"
     FILES = "Write files"
     KERNEL = "Kernel settings"
     SERVICES = "Start services"
@@ -112,6 +114,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *_tools(blueprint, state),
         *_mounts(blueprint, state),
         *_ownership(blueprint, state),
+        *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_files(files, state),
         *_kernel(blueprint, state),
         *_services(blueprint, state, files),
@@ -178,6 +181,7 @@ def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     ):
         yield Change(Stage.ENGINE, "install openssl", InstallPackages(("openssl",), None, "any"))
     yield from (Change(Stage.ENGINE, text, action) for text, action in install_sidecars(blueprint, state))
+    yield from (Change(Stage.ENGINE, text, action) for text, action in firewall.install_changes(blueprint, state))
 
 
 def _names(target: str) -> tuple[str, str]:

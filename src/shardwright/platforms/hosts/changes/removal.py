@@ -15,6 +15,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource,
 from shardwright.platforms.hosts.blueprint.sidecars import remove_sidecars
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.firewall.changes import removal_changes
 from shardwright.platforms.hosts.state.data_directories import mark_of
 from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState
@@ -28,6 +29,7 @@ class Removal(StrEnum):
     """The batches of a removal. The values are the names of the operations."""
 
     SERVICES = "Stop services"
+    FIREWALL = "Remove firewall rules"
     FILES = "Remove files"
     DATA = "Delete data"
     DIRECTORIES = "Remove directories"
@@ -35,7 +37,8 @@ class Removal(StrEnum):
 
 def removals(blueprint: Blueprint, state: HostState, *, with_data: bool) -> tuple[Change, ...]:
     """The changes that remove everything of `blueprint` that is on the host, in order."""
-    found = [*_services(blueprint, state), *_files(blueprint, state)]
+    rules = (Change(Removal.FIREWALL, text, action) for text, action in removal_changes(blueprint, state))
+    found = [*_services(blueprint, state), *rules, *_files(blueprint, state)]
     if with_data:
         found += _data(blueprint, state)
     return (*found, *_directories(blueprint, state, with_data))

@@ -103,13 +103,18 @@ def probe_script(targets: Collection[Endpoint], trust: str = "", *, by_address: 
 
     `trust` is the directory of the host's certificates; it is empty without TLS.
     """
-    pairs = "\n".join(f"{at.host} {at.bus_port}" for at in dict.fromkeys(targets))
+    return ports_script([(at.host, at.bus_port) for at in targets], trust, by_address=by_address)
+
+
+def ports_script(places: Iterable[tuple[str, int]], trust: str = "", *, by_address: bool = True) -> str:
+    """Like `probe_script`, for any addresses and ports."""
+    pairs = "\n".join(f"{host} {port}" for host, port in dict.fromkeys(places))
     settings = f"limit={CONNECT_SECONDS}\npatience={PATIENCE_SECONDS}\nat_once={AT_ONCE}\ntargets='{pairs}'\n"
     settings += f"trust={shlex.quote(trust)}\nby_address={'yes' if by_address else ''}\n"
     return settings + script_text("probe.sh")
 
 
-def probe_timeout(targets: Collection[Endpoint]) -> float:
+def probe_timeout(targets: Collection[object]) -> float:
     """Time limit of the script, in seconds."""
     return 15 + (CONNECT_SECONDS + PATIENCE_SECONDS) * (1 + len(targets) / AT_ONCE)
 

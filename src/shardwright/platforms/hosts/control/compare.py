@@ -9,6 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable
 
+from shardwright.model.drift import Truth
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
 from shardwright.platforms.hosts.changes import restarts
@@ -38,11 +39,14 @@ def compare(inspection: HostInspection, shell: Shell) -> None:
 
 def merged_drift(visits: Iterable[HostInspection]) -> HostDrift:
     """The drift of all hosts in one value."""
-    found = [inspection.drift for inspection in visits]
+    hosts = list(visits)
+    found = [inspection.drift for inspection in hosts]
+    has_firewall = any(host.blueprint is not None and host.blueprint.firewall is not None for host in hosts)
     return HostDrift(
         tuple(row for drift in found for row in drift.rows),
         {endpoint: file for drift in found for endpoint, file in drift.files.items()},
         {endpoint: start for drift in found for endpoint, start in drift.starts.items()},
+        () if has_firewall else (Truth.FIREWALL,),
     )
 
 

@@ -22,6 +22,8 @@ from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.changes import batch_limits, change_script
 from shardwright.platforms.hosts.changes.actions import InstallBundle
 from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
+from shardwright.platforms.hosts.control.prove_firewall import origin_of
+from shardwright.platforms.hosts.firewall import refusals as firewall
 from shardwright.platforms.hosts.script_errors import change_error, subject
 from shardwright.platforms.hosts.state import host_questions, preflight
 from shardwright.platforms.hosts.state.data_directories import data_on_nfs, foreign_data, moved_data
@@ -138,7 +140,9 @@ class HostAccess:
 
     def refusals(self, inspection: HostInspection) -> tuple[ShardwrightError, ...]:
         """The errors that forbid any change on the host, whatever the user allows; empty if there are none."""
-        return preflight.refusals(self.spec, inspection.spec, *inspection.blueprint_and_state)
+        host, seen = inspection.spec, inspection.blueprint_and_state
+        errors = preflight.refusals(self.spec, host, *seen)
+        return errors or tuple(firewall.refusals(host, *seen, origin_of(self.spec, host)))
 
     def missing_consents(self, inspection: HostInspection, allowed: Collection[str]) -> tuple[ShardwrightError, ...]:
         """An error for each hazard to data and clients of the host that isn't allowed."""
@@ -148,6 +152,7 @@ class HostAccess:
             missing_consent(data, allowed, f"{who}: starting its servers"),
             missing_consent(tuple(interrupted_proxies(*seen)), allowed, f"{who}: changing its proxies"),
             missing_consent(tuple(product_switches(*seen)), allowed, f"{who}: changing its engine"),
+            missing_consent(tuple(firewall.hazards(*seen)), allowed, f"{who}: changing its firewall"),
         )
         return tuple(error for error in found if error is not None)
 

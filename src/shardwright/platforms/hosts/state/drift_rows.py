@@ -15,6 +15,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, Fi
 from shardwright.platforms.hosts.changes.actions import (
     CreateUser,
     EnableInstances,
+    FirewallChange,
     InstallBundle,
     InstallPackages,
     MaskUnit,
@@ -23,6 +24,7 @@ from shardwright.platforms.hosts.changes.actions import (
     StartInstances,
 )
 from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
+from shardwright.platforms.hosts.firewall import drift as firewall
 from shardwright.platforms.hosts.state.data_directories import other_servers, stop_hint
 from shardwright.platforms.hosts.state.kernel_settings import meets
 from shardwright.platforms.hosts.state.model import HostState, PathState
@@ -39,6 +41,7 @@ def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
         *_kernel_at_boot(blueprint, state),
         *_overridden(blueprint, state),
         *_shared(blueprint, state),
+        *firewall.other_rows(blueprint, state),
     )
 
 
@@ -71,6 +74,8 @@ def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drif
             now_at = dict(state.mounted).get(action.target) or dict(state.fstab).get(action.target)
             found = f"{now_at.source} {now_at.fstype} {now_at.options}" if now_at else "not mounted"
             yield _drift("drift-mount", Truth.FILE, host, action.target, text, found)
+        case FirewallChange():
+            yield firewall.change_row(action, host)
         case CreateUser():
             wanted = "a system user with its group"
             yield _drift("drift-user", Truth.FILE, host, f"user {action.name}", wanted, "absent")

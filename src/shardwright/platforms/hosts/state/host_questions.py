@@ -12,6 +12,8 @@ from importlib.resources import files
 
 from shardwright.engines import Version, VersionRange
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
+from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
+from shardwright.platforms.hosts.firewall.wanted import Names
 
 REDIS_DEFAULT_PORT = 6379
 OPENSSL = "/usr/bin/openssl"
@@ -29,10 +31,22 @@ def look_script(blueprints: Iterable[Blueprint], *, foresee: bool = False) -> st
 
     With `foresee`, it always asks apt which version of a missing engine it would install.
     """
-    asked = _questions(tuple(blueprints)) | {"SW_FORESEE": "yes" if foresee else ""}
+    blueprints = tuple(blueprints)
+    asked = _questions(blueprints) | {"SW_FORESEE": "yes" if foresee else ""}
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
     gather = shlex.quote("".join(map(script_text, ("reason.sh", "versions.sh", "gather.sh"))))
-    return f'{settings}\nSELF={gather}; export SELF\nsh -c "$SELF" gather main\n'
+    return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
+
+
+def _firewall(blueprint: Blueprint) -> str:
+    """The command that reads the firewalls. Without `firewall`, it runs only if an earlier deploy has left rules."""
+    names, rules = Names.of(blueprint), blueprint.firewall
+    ports = " ".join(f"{port:04X}" for port in rules.ports) if rules is not None else ""
+    words = (script_text("firewall_look.sh"), "firewall", names.tag, names.table_file, names.unit, str(PRIORITY), ports)
+    command = f"sh -c {shlex.join(words)} </dev/null"
+    if rules is not None:
+        return f'[ "$(id -u)" != 0 ] || {command}'
+    return f"if [ -e {shlex.quote(names.table_file)} ] || [ -e {names.unit_file} ]; then {command}; fi"
 
 
 def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
@@ -45,6 +59,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     data = [disk_place(first, i) for i in every]
     places = [d.path for b in blueprints for d in b.directories] + [f.path for b in blueprints for f in b.files]
     places += [*first.programs, first.certificate, *([OPENSSL] if first.encrypted else [])]
+    places += Names.of(first).paths
     return {
         "SW_CLUSTER": first.cluster,
         "SW_PACKAGES": _lines(packages),

@@ -6,8 +6,9 @@ Pure. It doesn't depend on pyinfra or on the blueprint.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.spec.model import ServiceManager
 
 
@@ -183,6 +184,7 @@ class HostState:
             see the process.
         addresses: the addresses that these processes listen on, by port and process ID.
         boot: kernel settings that sysctl.d sets at boot: path below /proc, value, and the file that sets it last.
+        firewall: its firewalls, and our rules in them.
         silent: parts of `gather.sh` that failed or timed out.
         complete: whether `gather.sh` ran to its end.
     """
@@ -240,6 +242,7 @@ class HostState:
     mounted: tuple[tuple[str, MountState], ...] = ()
     fstab: tuple[tuple[str, MountState], ...] = ()
     disks: tuple[tuple[str, DiskState], ...] = ()
+    firewall: FirewallState = field(default_factory=FirewallState)
     silent: tuple[str, ...] = ()
     complete: bool = False
 

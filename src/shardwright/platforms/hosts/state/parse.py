@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from ipaddress import ip_address
+from ipaddress import IPv6Address, ip_address
 
+from shardwright.platforms.hosts.firewall.state import Peer, parse_firewall
 from shardwright.platforms.hosts.state.model import (
     DataState,
     DiskState,
@@ -98,6 +99,7 @@ class _Reader:
             mounted=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("mounted")),
             fstab=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("fstab")),
             disks=self._disks(),
+            firewall=parse_firewall(self.all("firewall"), self._peers()),
             complete=bool(self.all("end")),
         )
 
@@ -209,6 +211,16 @@ class _Reader:
             pids: list[int | None] = [*owners.get(row[1], [])]
             found += [((port, pid), _address(row[2])) for pid in pids or [None]]
         return found
+
+    def _peers(self) -> Iterator[Peer]:
+        """Who is connected to our ports. On a socket for IPv6, an IPv4 client has a mapped address."""
+        for row in self.all("firewall-peer"):
+            try:
+                address, port = ip_address(_address(row[0])), int(row[1], 16)
+            except ValueError:
+                continue
+            mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
+            yield Peer(str(mapped or address), port, established=row[2] == "01")
 
     def _disks(self) -> tuple[tuple[str, DiskState], ...]:
         rows = self.all("disk")

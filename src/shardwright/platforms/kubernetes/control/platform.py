@@ -378,7 +378,7 @@ class KubernetesPlatform:
         rows += pod_drift(self.api, self.spec, self._failing())
         nodes = self.unready()
         seen = nodes and not any(node.unseen for node in nodes)
-        return HostDrift((*rows, *node_drift(nodes)), unseen=() if seen else (Truth.KERNEL,))
+        return HostDrift((*rows, *node_drift(nodes)), unseen=(Truth.FIREWALL, *(() if seen else (Truth.KERNEL,))))
 
     def fault(self, target: DrillTarget, seconds: float) -> Fault:  # noqa: ARG002 - as the seam has it
         """See `Platform.fault`. Deletes the target's pods by force."""

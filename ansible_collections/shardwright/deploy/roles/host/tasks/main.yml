@@ -19,7 +19,7 @@
 - name: Install the engine and write its configuration
   shardwright.deploy.configure_host:
     spec: "{{ host_spec }}"
-    stages: [engine, ownership, files, kernel]
+    stages: [engine, ownership, firewall, files, kernel]
     looked: "{{ host_looked }}"
     allow: "{{ host_allow }}"
     apt_lock_wait: "{{ shardwright_apt_lock_wait | default(host_apt_lock_wait) }}"

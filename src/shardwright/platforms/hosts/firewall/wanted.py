@@ -1,0 +1,118 @@
+"""What `cluster.yml` asks of the firewall of one host: its rules, and the files that load them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from ipaddress import ip_address
+
+from shardwright.model.placement import NeededPorts
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
+from shardwright.platforms.hosts.firewall.rules import Rules, in_order, ports_text
+from shardwright.rendering import render
+from shardwright.spec.model import ClusterSpec, HostSpec, Transport
+from shardwright.spec.sidecars import Listen
+
+
+@dataclass(frozen=True, slots=True)
+class Names:
+    """The names and paths of a cluster's firewall on a host. An earlier deploy may have left them.
+
+    Attributes:
+        tag: name of the nftables table, and comment of the rules in ufw.
+        table_file: the table, for ``nft -f``.
+        proof_file: exists if no rule has changed since a deploy proved that members get through.
+        unit: loads the table at boot.
+        drop_in: loads it again after nftables.service has flushed all tables.
+    """
+
+    tag: str
+    table_file: str
+    proof_file: str
+    unit: str
+    drop_in: str
+
+    @classmethod
+    def of(cls, blueprint: Blueprint) -> Names:
+        """The names for the cluster of `blueprint`."""
+        tag, directory = f"shardwright-{blueprint.cluster}", blueprint.certificate.rpartition("/")[0]
+        return cls(
+            tag,
+            f"{directory}/firewall.nft",
+            f"{directory}/firewall.proved",
+            f"{tag}-firewall.service",
+            f"/etc/systemd/system/nftables.service.d/{tag}.conf",
+        )
+
+    @property
+    def unit_file(self) -> str:
+        """The path of `unit`."""
+        return f"/etc/systemd/system/{self.unit}"
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """All files."""
+        return self.unit_file, self.drop_in, self.proof_file, self.table_file
+
+
+def rules_of(spec: ClusterSpec, blueprint: Blueprint) -> Rules | None:
+    """The rules for the host of `blueprint`; None if `spec` has no `firewall`. Leaving hosts are members, too."""
+    if spec.firewall is None:
+        return None
+    ports = _ports(spec, blueprint)
+    members = (address for host in spec.hosts for address in _addresses(host))
+    return Rules(
+        client_ports=tuple(sorted(port for kind in ("client", "Sentinel", "haproxy") for port in ports[kind])),
+        metrics_ports=tuple(sorted(ports["exporter"])),
+        bus_ports=tuple(sorted(ports["cluster bus"])),
+        members=in_order((*members, *spec.firewall.members)),
+        clients=in_order(spec.firewall.clients),
+        metrics=in_order(spec.firewall.metrics),
+    )
+
+
+def needed_ports(spec: ClusterSpec, blueprint: Blueprint) -> tuple[NeededPorts, ...]:
+    """The ports that users must open themselves; empty if the deploy does that, or if no other host can connect."""
+    if spec.firewall is not None or ip_address(blueprint.instances[0].endpoint.host).is_loopback:
+        return ()
+    control = ", this machine" if spec.transport is Transport.DIRECT else ""
+    sources = {
+        "client": f"clients, the cluster's hosts{control}",
+        "cluster bus": "only the cluster's hosts",
+        "Sentinel": f"clients, the cluster's hosts{control}",
+        "haproxy": f"clients{control}",
+        "exporter": "Prometheus",
+    }
+    ports = _ports(spec, blueprint)
+    return tuple(NeededPorts(ports_text(ports[kind]), kind, sources[kind]) for kind in sources if ports[kind])
+
+
+def service_files(blueprint: Blueprint) -> tuple[File, ...]:
+    """The unit and the drop-in."""
+    names = Names.of(blueprint)
+    services = " ".join(one.service for one in (*blueprint.instances, *blueprint.sidecars))
+    values = {"cluster": blueprint.cluster, "table_file": names.table_file, "services": services}
+    templates = {names.unit_file: "firewall/load.service.j2", names.drop_in: "firewall/nftables.conf.j2"}
+    return tuple(File(path, render(template, values), "root", "root", "0644") for path, template in templates.items())
+
+
+def _addresses(host: HostSpec) -> tuple[str, ...]:
+    """The addresses that other hosts may see when this one connects."""
+    return (host.address,)
+
+
+def _ports(spec: ClusterSpec, blueprint: Blueprint) -> dict[str, list[int]]:
+    """The ports that other hosts can connect to, by their purpose."""
+    found: dict[str, list[int]] = {kind: [] for kind in ("client", "cluster bus", "Sentinel", "haproxy", "exporter")}
+    for instance in blueprint.instances:
+        found["client" if instance in blueprint.servers else "Sentinel"] += instance.client_ports
+        found["cluster bus"] += filter(None, [instance.endpoint.bus_port])
+    for kind, instance in _reachable_sidecars(spec, blueprint):
+        found[kind] += instance.client_ports
+    return found
+
+
+def _reachable_sidecars(spec: ClusterSpec, blueprint: Blueprint) -> Iterator[tuple[str, Instance]]:
+    for kind, sidecar in (("exporter", spec.exporter), ("haproxy", spec.haproxy)):
+        if sidecar is not None and sidecar.listen is Listen.HOST:
+            yield from ((kind, instance) for instance in blueprint.sidecars if instance.process.endswith(kind))

@@ -1,0 +1,59 @@
+# shellcheck shell=sh
+# Reads the firewalls of a host, and changes nothing. Prints lines of `firewall`, a key and a text, with tabs between them.
+# Arguments: the name of our table, its file, its unit, the priority of our rules in firewalld, our ports in hexadecimal.
+
+tag=$1 file=$2 unit=$3 priority=$4 ports=$5
+PATH=$PATH:/usr/sbin:/sbin
+
+say() { printf 'firewall\t%s\t%s\n' "$1" "${2-}"; }
+
+rows() { tr '\t' ' ' | awk -v key="$1" 'NF { print "firewall\t" key "\t" $0; fflush() }'; } # <key>: each line of stdin
+
+ask() { # <key> <command>...: its output, or why it failed. Warnings on stderr are not part of its answer.
+  key=$1
+  shift
+  {
+    complaint=$(timeout 60 "$@" 2>&1 >&3 </dev/null) ||
+      say failed "$*: $(printf %s "${complaint:-it failed, or took more than 60 s}" | tr '\n\t' '  ')" >&4
+  } 3>&1 | rows "$key"
+}
+exec 4>&1
+
+if command -v nft >/dev/null; then
+  say nft
+  if ask tables nft list tables | grep -q "table inet $tag\$"; then ask table nft list table inet "$tag"; fi
+fi
+grep -s '^# rules ' "$file" | rows record
+if systemctl -q is-enabled "$unit" 2>/dev/null; then say enabled; fi
+
+if systemctl -q is-active firewalld.service 2>/dev/null; then
+  # Side by side, because each is slow. `rows` writes whole lines.
+  ask default-zone firewall-cmd --get-default-zone &
+  ask zones-runtime firewall-cmd --list-all-zones &
+  ask zones-permanent firewall-cmd --permanent --list-all-zones &
+  wait
+elif command -v firewall-offline-cmd >/dev/null && grep -qs "priority=\"$priority\"" /etc/firewalld/zones/*.xml; then
+  ask zones-offline firewall-offline-cmd --list-all-zones
+fi
+
+if command -v ufw >/dev/null; then
+  if grep -qsi '^ENABLED=.\{0,1\}yes' /etc/ufw/ufw.conf; then ask ufw ufw status | grep Status:; fi
+  if grep -qsi '^IPV6=.\{0,1\}yes' /etc/default/ufw; then set -- /etc/ufw/user6.rules; else set --; say ufw-without-ipv6; fi
+  grep -hs '^### tuple ###' /etc/ufw/user.rules "$@" | rows ufw-rule
+fi
+
+# Who is connected (01), or was within the last minute (06).
+cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk -v ports="$ports" '
+  BEGIN { n = split(ports, p, " "); for (i = 1; i <= n; i++) ours[p[i]] }
+  $4 == "01" || $4 == "06" {
+    split($2, here, ":"); split($3, there, ":")
+    if (here[2] in ours && !seen[there[1], here[2], $4]++) print "firewall-peer\t" there[1] "\t" here[2] "\t" $4
+  }'
+
+# sudo drops SSH_CONNECTION, but a parent process still has it.
+pid=$$
+while [ "${pid:-0}" -gt 1 ]; do
+  connection=$(tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ" | sed -n 's/^SSH_CONNECTION=//p')
+  [ -z "$connection" ] || { say ssh "$connection"; break; }
+  pid=$(awk '$1 == "PPid:" { print $2 }' "/proc/$pid/status" 2>/dev/null)
+done

@@ -1,0 +1,20 @@
+"""Who may connect to the hosts: the value of the section `firewall`. `firewall` checks it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class FirewallSpec:
+    """IP addresses and networks, in their normal form.
+
+    Attributes:
+        clients: may reach all ports but the cluster bus.
+        metrics: may reach the exporters.
+        members: count as hosts of the cluster, and may reach all ports.
+    """
+
+    clients: tuple[str, ...]
+    metrics: tuple[str, ...] = ()
+    members: tuple[str, ...] = ()

@@ -1,0 +1,220 @@
+"""Decisions about the firewall of a host. What the rules do to packets is in `tests/integration/test_firewall_lab.py`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from tests.kit import specs
+from tests.kit.fake_cluster.shell import FakeShell
+from tests.unit.hosts.conftest import seen
+
+from shardwright.errors import ApplyError
+from shardwright.model.placement import PlaceForecast
+from shardwright.model.script_output import Output
+from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
+from shardwright.platforms.hosts.firewall import changes, refusals, table
+from shardwright.platforms.hosts.firewall.firewalld import Firewalld, parse_zones
+from shardwright.platforms.hosts.firewall.rules import Opening, Rules
+from shardwright.platforms.hosts.firewall.state import FirewallState, Peer
+from shardwright.platforms.hosts.firewall.ufw import Ufw, parse_rules
+from shardwright.platforms.hosts.firewall.wanted import needed_ports
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.report.placement_text import ports_text
+from shardwright.spec.firewall_model import FirewallSpec
+from shardwright.spec.model import Ssh
+
+SPEC = replace(specs.lab(), firewall=FirewallSpec(clients=("192.0.2.0/24",)))
+BLUEPRINT = specs.blueprint_of(SPEC)
+HOST, RULES, TAG = SPEC.hosts[0], BLUEPRINT.firewall, f"shardwright-{SPEC.name}"
+STRANGER = "198.51.100.7"
+
+RECORD = (
+    '# rules 1 {"client_ports": [6379, 6380], "metrics_ports": [], "bus_ports": [16379], '
+    '"members": ["10.0.0.2", "10.0.0.10"], "clients": ["192.0.2.0/24", "2001:db8::/32"], "metrics": []}'
+)
+LISTING = """\
+table inet shardwright-a {
+	chain input {
+		type filter hook input priority filter; policy accept;
+		iif "lo" return
+		tcp dport 16379 jump members
+		tcp dport { 6379, 6380 } jump clients
+	}
+
+	chain members {
+		ip saddr { 10.0.0.10, 10.0.0.2 } return
+		drop
+	}
+
+	chain clients {
+		ip saddr 192.0.2.0/24 return
+		ip6 saddr 2001:db8::/32 return
+		goto members
+	}
+
+	chain metrics {
+		goto clients
+	}
+}
+"""
+
+
+def host_with(loaded: Rules | None = None, **fields):
+    """A host on which the table for `loaded` is in force."""
+    listing = table.table_text(TAG, loaded).splitlines()[4:] if loaded else ()
+    firewall = FirewallState(**{"has_nft": True, "table": tuple(listing), "recorded": loaded} | fields)
+    return seen("bare-debian-12", firewall=firewall)
+
+
+def test_the_record_of_format_1_is_read() -> None:
+    rules = Rules((6379, 6380), (), (16379,), ("10.0.0.2", "10.0.0.10"), ("192.0.2.0/24", "2001:db8::/32"))
+    assert table.recorded_rules(RECORD) == rules
+    assert table.recorded_rules(RECORD.replace('"metrics": []', '"metrics": [], "new": 1')) == rules
+
+
+@pytest.mark.parametrize("damaged", ["", RECORD[:60], "# rules 1 []", RECORD.replace("10.0.0.2", "1; flush ruleset")])
+def test_a_damaged_record_counts_as_none(damaged: str) -> None:
+    assert table.recorded_rules(damaged) is None
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "found"),
+    [
+        ("", "", ""),
+        ("\t\tdrop\n", "", "lacks 'drop'"),
+        ("10.0.0.2 ", "10.0.0.2, 10.0.0.3 ", "has 'ip saddr { 10.0.0.10, 10.0.0.2, 10.0.0.3 } return'"),
+        ("a {\n", "a {\n\tflags dormant\n", "has 'flags dormant'"),
+        ("\t\tdrop\n", "\t\tdrop\n\t\tdrop\n", "its rules are in other places"),
+        (LISTING, "", "not loaded"),
+    ],
+)
+def test_the_loaded_table_is_compared(old: str, new: str, found: str) -> None:
+    listing = LISTING.replace(old, new).splitlines()
+    assert table.difference("shardwright-a", table.recorded_rules(RECORD), listing) == found
+
+
+@pytest.mark.parametrize(
+    ("loaded", "peer", "advice"),
+    [
+        (None, Peer(STRANGER, 6379, True), "firewall.clients"),
+        (None, Peer(STRANGER, 6379, False), "firewall.clients"),
+        (None, Peer("192.0.2.5", 16379, True), "firewall.members"),
+        (replace(RULES, clients=(STRANGER,)), Peer(STRANGER, 6379, True), "firewall.clients"),
+        (None, Peer("192.0.2.5", 6379, True), ""),
+        (None, Peer("127.0.0.1", 6379, True), ""),
+        (None, Peer(SPEC.hosts[1].address, 16379, True), ""),
+        (RULES, Peer(STRANGER, 6379, True), ""),  # cut off earlier: its socket lingers
+        (RULES.with_members([STRANGER]), Peer(STRANGER, 16379, True), ""),  # a former member stays for now
+    ],
+)
+def test_a_connection_is_cut_only_with_consent(loaded: Rules | None, peer: Peer, advice: str) -> None:
+    hazards = refusals.hazards(BLUEPRINT, host_with(loaded, peers=(peer,)))
+    assert [hazard.message.split()[-1] for hazard in hazards] == ([advice] if advice else [])
+
+
+def test_an_ipv4_client_of_an_ipv6_socket_has_its_own_address() -> None:
+    state = parse(["firewall-peer\t0000000000000000FFFF0000076433C6\t18EB\t01", "firewall-peer\tx\ty\t01"])
+    assert state.firewall.peers == (Peer(STRANGER, 6379, True),)
+
+
+@pytest.mark.parametrize(
+    ("origin", "ssh", "jump", "refused"),
+    [
+        ("192.0.2.5", (), None, False),
+        (STRANGER, (), None, True),
+        ("", (STRANGER, HOST.address), None, False),  # transport: ssh
+        (STRANGER, ("192.0.2.5", HOST.address), None, False),  # behind NAT
+        (STRANGER, ("192.0.2.5", HOST.address), "gate", True),
+        (STRANGER, ("192.0.2.5", "192.0.2.6"), None, True),  # ssh uses another network
+    ],
+)
+def test_rules_that_cut_off_the_run_are_refused(origin: str, ssh: tuple, jump: str | None, refused: bool) -> None:
+    errors = refusals.refusals(replace(HOST, ssh=Ssh(jump=jump)), BLUEPRINT, host_with(ssh=ssh), origin)
+    assert [error.code for error in errors] == ["firewall-cuts-off-run"] * refused
+
+
+def test_hosts_that_can_not_take_the_rules_are_refused() -> None:
+    def codes(blueprint, **fields) -> list[str]:
+        return [error.code for error in refusals.refusals(HOST, blueprint, host_with(**fields), "")]
+
+    bundled = replace(BLUEPRINT, engine=specs.blueprint_of(specs.local()).engine)
+    ipv6 = replace(BLUEPRINT, firewall=replace(RULES, clients=("2001:db8::/32",)))
+    assert codes(BLUEPRINT, has_nft=False) == []
+    assert codes(bundled, has_nft=False) == ["nft-missing"]
+    assert codes(replace(BLUEPRINT, manager=specs.alpine().service_manager)) == ["firewall-needs-systemd"]
+    assert codes(BLUEPRINT, failures=("nft list tables: Operation not permitted",)) == ["firewall-unreadable"]
+    assert codes(ipv6, ufw=Ufw(active=True, ipv6=False)) == ["ufw-without-ipv6"]
+
+
+def test_a_former_member_stays_until_the_end_and_while_it_is_connected() -> None:
+    earlier = RULES.with_members([STRANGER])
+    ufw = Ufw(active=True, rules=tuple((opening, TAG.encode().hex()) for opening in earlier.openings()))
+    state = host_with(earlier, ufw=ufw)
+    assert not any(STRANGER in text or "close ports" in text for text, _ in changes.opening_changes(BLUEPRINT, state))
+    assert changes.connected_former_members(BLUEPRINT, state) == ()
+    removal, closing, _ = (text for text, _ in changes.closing_changes(BLUEPRINT, state, ()))
+    assert removal == f"remove 2 rules (ufw): 6379 from {STRANGER}, 16379 from {STRANGER}"
+    assert "all but 6 members" in closing
+
+    connected = host_with(earlier, ufw=ufw, peers=(Peer(STRANGER, 16379, True),))
+    assert changes.connected_former_members(BLUEPRINT, connected) == (STRANGER,)
+    assert not any("ufw" in text for text, _ in changes.closing_changes(BLUEPRINT, connected, [STRANGER]))
+
+
+def test_former_ports_stay_while_servers_run_that_the_file_no_longer_names() -> None:
+    state = host_with(replace(RULES, client_ports=(6379, 6380), bus_ports=(16379, 16380)))
+    assert changes.former(BLUEPRINT, replace(state, adopted=(6379, 6380))) == ""
+    assert changes.former(BLUEPRINT, replace(state, adopted=(6379,))) == "port 6380, 16380"
+
+
+def test_firewalld_gets_rules_where_packets_arrive_but_not_in_block_lists() -> None:
+    listing = {
+        "public": "",
+        "home": "",
+        "work (active)": "  interfaces: eth1",
+        "internal (active)": "  sources: 192.0.2.128/25",
+        "dmz (active)": "  sources: 198.51.100.0/24 2001:db8::/32",
+        "external (active)": "  sources: ipset:apps",
+        "drop (active)": "  sources: 192.0.2.66",
+    }
+    rows = [("runtime", line) for pair in listing.items() for line in pair] + [("permanent", "work")]
+    missing = Firewalld("public", parse_zones(rows)).missing([Opening("192.0.2.0/24", 6379, 6379)])
+    zones = ("public", "work", "internal", "external")
+    assert set(missing) == {("permanent", "work"), *(("runtime", zone) for zone in zones)}
+
+
+def test_rules_of_others_in_ufw_are_neither_replaced_nor_deleted() -> None:
+    lines = [
+        "### tuple ### deny tcp 6379 0.0.0.0/0 any 192.0.2.1 in",
+        f"### tuple ### allow tcp 6379 0.0.0.0/0 any 192.0.2.2 in comment={b'theirs'.hex()}",
+        f"### tuple ### allow tcp 6379:6380 0.0.0.0/0 any 192.0.2.3 in comment={TAG.encode().hex()}",
+        "### tuple ### allow tcp 6379 0.0.0.0/0 any 192.0.2.4 in_eth1",
+    ]
+    ufw = Ufw(active=True, rules=parse_rules(lines))
+    wanted = [Opening(f"192.0.2.{n}", 6379, 6379) for n in (1, 2, 4)]
+    assert ufw.missing(wanted) == wanted[2:]
+    assert ufw.surplus(TAG, ()) == [Opening("192.0.2.3", 6379, 6380)]
+
+
+def test_the_proof_fails_for_dropped_connections_only(environment) -> None:
+    one, two, three = environment.spec.hosts[:3]
+    lines = (f"closed\t{two.address}\t6379\tConnection refused", f"closed\t{two.address}\t16379\tNo route to host")
+    shell = FakeShell({one.name: Output(True, (*lines, "end"), ()), three.name: Output(True, ("no-means",), ())})
+    warned = []
+    with pytest.raises(ApplyError) as caught:
+        prove_firewall(shell, environment.blueprints, [one, two, three], [two], lambda host, _: warned.append(host))
+    assert caught.value.message.endswith(f": {one.name} to {two.address}:16379 (No route to host)")
+    assert warned == [three]
+
+
+def test_without_the_field_the_plan_lists_the_ports() -> None:
+    def listed(spec) -> str:
+        return ports_text(PlaceForecast(h.name, ports=needed_ports(spec, specs.blueprint_of(spec))) for h in spec.hosts)
+
+    rows = [" ".join(line.split()) for line in listed(specs.lab()).splitlines()[2:]]
+    assert [(row.split()[0], row.partition("more ")[2]) for row in rows] == [
+        ("6379", "clients, the cluster's hosts, this machine"),
+        ("16379", "only the cluster's hosts"),
+    ]
+    assert listed(SPEC) == listed(specs.local()) == ""
