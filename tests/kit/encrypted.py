@@ -58,6 +58,7 @@ class Encrypted:
         links = {"tls-cluster": "yes", "tls-replication": "yes"}
         return {
             server.seat: {
+                "cluster-enabled": "yes",
                 "port": str(server.port if plain else 0),
                 **({"tls-port": str(server.port + OFFSET), **files, **links} if tls else {}),
             }

@@ -115,8 +115,10 @@ class TlsChange:
         if self.served is None and all(_is_plain(runs) and copies in ports for runs, copies in heard.values()):
             return ()  # Most clusters have no TLS at all: then there is no need to render the files.
         files = self.wanted()
+        # Only the bus of a cluster moves a replica to another port of its primary. Elsewhere, the plan repairs it.
+        nodes = {seat for seat, file in files.items() if "cluster-enabled" in file}
         return tuple(
-            Change(seat, runs, files[seat], self.transport.endpoint(seat).bus_port, copies)
+            Change(seat, runs, files[seat], self.transport.endpoint(seat).bus_port, copies if seat in nodes else 0)
             for seat, (runs, copies) in heard.items()
             if seat in files
         )

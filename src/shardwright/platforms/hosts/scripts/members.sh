@@ -83,7 +83,7 @@ ask_nodes() { # those of this host; then some of their peers, because the cluste
     done
 }
 
-ask_server() {
+ask_standalone() {
     echo 'mode standalone'
     paths "$servers"
     read_conf
@@ -111,6 +111,6 @@ ask_watchers() {
     can_connect || give_up unknown "this host has no $client"
     if [ "$client" = openssl ]; then echo 'tls yes'; else echo 'tls no'; fi
     deadline=$(($(ticks) + seconds * 100))
-    if [ -n "$sentinels" ]; then ask_watchers; elif [ -n "$standalone" ]; then ask_server; else ask_nodes; fi
+    if [ -n "$sentinels" ]; then ask_watchers; elif [ -n "$standalone" ]; then ask_standalone; else ask_nodes; fi
     exit 0
 ) </dev/null 2>/dev/null || echo "unknown the guard of $name could not be used"

@@ -8,7 +8,8 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.data_directories import deleted_directory, servers_without_directory
 from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState
-from shardwright.spec.model import HostSpec, ServiceManager
+from shardwright.spec.model import HostSpec, Mode, ServiceManager
+from shardwright.spec.sentinel import PORT_DISTANCE
 
 
 def unnamed_warning(blueprint: Blueprint, state: HostState) -> str:
@@ -78,9 +79,16 @@ def _stopping(blueprint: Blueprint, ports: list[int]) -> str:
     """The command that stops the servers on these ports."""
     if blueprint.manager is ServiceManager.DIRECT:
         return f"{blueprint.control} stop {' '.join(map(str, ports))}"
-    instance = blueprint.instances[0]
-    head, _, tail = instance.service.rpartition(str(instance.endpoint.port))
-    services = [f"{head}{port}{tail}" for port in ports]
+    services = [_service(blueprint, port) for port in ports]
     if blueprint.manager is ServiceManager.SYSTEMD:
         return f"systemctl disable --now {' '.join(services)}"
     return "; ".join(f"rc-service {s} stop; rc-update del {s}" for s in services)
+
+
+def _service(blueprint: Blueprint, port: int) -> str:
+    """The name of the service on `port`. A Sentinel listens `PORT_DISTANCE` above the port of its seat."""
+    first = blueprint.instances[0]
+    lowest_sentinel = first.endpoint.port + (PORT_DISTANCE if blueprint.servers else 0)
+    watches = dict(blueprint.layout).get("mode") == Mode.SENTINEL and port >= lowest_sentinel
+    unit = f"shardwright-{blueprint.cluster}{'-sentinel' if watches else ''}"
+    return f"{unit}@{port}.service" if blueprint.manager is ServiceManager.SYSTEMD else f"{unit}-{port}"
