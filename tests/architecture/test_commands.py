@@ -45,6 +45,7 @@ READS = {
     },
     "CONFIG": {"GET"},
     "MEMORY": {"USAGE"},
+    "MODULE": {"LIST"},
     "SENTINEL": {"CKQUORUM", "MASTER", "REPLICAS", "SENTINELS"},
 }
 """The subcommands that change nothing."""

@@ -20,6 +20,7 @@ from tests.kit import ways_back
 from tests.kit.certificates import Authority
 from tests.kit.environments import Environment, Result
 from tests.kit.lab import Lab
+from tests.kit.modules import build_module
 from tests.kit.ports import block
 from tests.kit.waiting import wait_for
 from tests.kit.ways_back import PASSWORDS, Fields, Way
@@ -180,6 +181,7 @@ def provide(here: Path) -> None:
         for name, target in (("exporter", EXPORTER), ("haproxy", HAPROXY), ("bundle.tar.gz", bundle)):
             (place / name).symlink_to(target)
         shutil.copy(authority.cert, place)
+        build_module(place / "module.so", place.name)
         authority.leaf(f"{place.name}/here", "127.0.0.1")
 
 

@@ -267,6 +267,17 @@ OF_A_CLUSTER = {
         refused="tls-ca-key",
     ),
     "own certificates": way(*({"tls": _TLS | own} for own in _OWN[1:]), good={"tls": _TLS | _OWN[0]}),
+    "modules": values(
+        "modules",
+        *(
+            [
+                {"name": name, "path": f"HERE/{name}/module.so", "local": f"{name}/module.so", "arguments": [str(n)]}
+                | {"settings": {f"{name}.step": n}, "types": [f"{name}------"]}
+            ]
+            for n, name in ((1, "one"), (2, "two"))
+        ),
+        stays="/directives$",
+    ),
     "bundle": way(*({"engine.bundle": f"{n}/bundle.tar.gz"} for n in ("one", "two"))),
 }
 """On six servers of this machine. ``HERE`` stands for the directory of the file."""

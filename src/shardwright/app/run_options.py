@@ -27,6 +27,7 @@ CONSENTS = frozenset(
         "kills-primary",
         "leaves-other-cluster",
         "locks-out-clients",
+        "loses-indexes",
         "loses-shard",
         "makes-ca-in-ci",
         "moves-most-slots",

@@ -11,6 +11,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCounts
+from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import SlotSet
 
 MANIFEST = "manifest.json"
@@ -52,6 +53,9 @@ def to_json(backup: BackupSet) -> str:
     }
     if backup.partial:
         fields["missing_shards"] = list(backup.missing_shards)
+    if backup.modules:
+        fields["modules"] = [{"name": one.name, "version": one.version, "path": one.path} for one in backup.modules]
+        fields["search_indexes"] = backup.indexes
     return json.dumps(fields, indent=2) + "\n"
 
 
@@ -77,6 +81,8 @@ def from_json(text: str) -> BackupSet:
             users=tuple(map(_user, fields["users"])),
             files=fields.get("files", {}),
             missing_shards=tuple(map(str, fields["missing_shards"])) if found == PARTIAL_FORMAT else (),
+            modules=tuple(map(_module, fields.get("modules", ()))),
+            indexes=int(fields.get("search_indexes", 0)),
         )
         for file in backup.files:
             _require_name(file)
@@ -140,6 +146,10 @@ def _shard(fields: dict[str, Any]) -> ShardSnapshot:
         databases=fields.get("databases", 1),
         keys_per_slot=tuple(map(int, fields.get("keys_per_slot", "").split())),
     )
+
+
+def _module(fields: dict[str, Any]) -> ModuleState:
+    return ModuleState(str(fields["name"]), int(fields["version"]), str(fields["path"]))
 
 
 def _user(text: str) -> str:

@@ -25,7 +25,8 @@ class RestoreTarget:
         versions: its version; a range if it is not installed yet.
         sharded: whether it is a cluster's node.
         settings: at least those of `SETTINGS` that differ from the engine's defaults.
-        modules: the names of its modules.
+        modules: the names of its modules. Of a server that does not run yet, only those that are built in.
+        indexes: the number of its search indexes.
     """
 
     name: str
@@ -34,6 +35,7 @@ class RestoreTarget:
     sharded: bool
     settings: Mapping[str, str]
     modules: frozenset[str]
+    indexes: int = 0
 
     @property
     def engine(self) -> str:

@@ -56,7 +56,7 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "appenddirname": "persistence",
         "dbfilename": "persistence",
         "include": _NEVER,
-        "loadmodule": _NEVER,
+        "loadmodule": "modules",
         "rename-command": _NEVER,
         "enable-protected-configs": _NEVER,
         "enable-debug-command": _NEVER,
@@ -69,7 +69,6 @@ _PREFIXES: Mapping[str, str] = MappingProxyType(
 _WHY_NEVER: Mapping[str, str] = MappingProxyType(
     {
         "include": "the server silently ignores a missing file; write its settings here",
-        "loadmodule": "modules are not deployed by this version of shardwright",
         "rename-command": "shardwright needs the original names of commands; to restrict clients, use the section "
         "users",
         "enable-protected-configs": "it lets any client move the data directory",

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, size
 
@@ -137,6 +138,8 @@ class BackupSet:
         users: the names of the users.
         files: the files beside the snapshots: name to SHA-256.
         missing_shards: the names of the shards that were down.
+        modules: the modules that the servers had loaded.
+        indexes: the largest number of search indexes on a server. These are in the snapshots, but are no keys.
     """
 
     name: str
@@ -150,6 +153,8 @@ class BackupSet:
     users: tuple[str, ...]
     files: Mapping[str, str] = field(default_factory=dict)
     missing_shards: tuple[str, ...] = ()
+    modules: tuple[ModuleState, ...] = ()
+    indexes: int = 0
 
     @property
     def partial(self) -> bool:

@@ -38,6 +38,7 @@ def adopted_text(spec: ClusterSpec, password: str, door: str) -> str:
         *_hosts(spec, local),
         "",
         *_settings(spec),
+        *_modules(spec),
         *_persistence(spec.persistence),
         *_security(spec, password),
     ]
@@ -61,6 +62,7 @@ def adopted_pods_text(spec: ClusterSpec, password: str, labels: str, section: Ma
         *(f"  {name}: {_flow(value)}" for name, value in section.items() if value),
         "",
         *_settings(spec),
+        *_modules(spec),
         *_persistence(spec.persistence),
         *_security(spec, password),
     ]
@@ -118,6 +120,11 @@ def _settings(spec: ClusterSpec) -> list[str]:
         return ["settings: {} # all are the engine's defaults"]
     rows = [f"  {name}: {json.dumps(value)}" for name, value in spec.settings]
     return ["settings: # what differs from the engine's defaults", *rows]
+
+
+def _modules(spec: ClusterSpec) -> list[str]:
+    rows = [f"  - {{path: {scalar(one.path)}, arguments: {json.dumps(one.arguments)}}}" for one in spec.modules]
+    return ["modules: # add their settings; new servers need the same files", *rows] if rows else []
 
 
 def _persistence(kept: Persistence) -> list[str]:

@@ -21,6 +21,7 @@ from shardwright.model.secret import Secret
 from shardwright.spec.expose_schema import ExposeSection
 from shardwright.spec.firewall_schema import FirewallSection
 from shardwright.spec.model import Mode, Platform
+from shardwright.spec.modules_schema import ModuleSection
 from shardwright.spec.names import nearest
 from shardwright.spec.pasted_text import AS_FIELDS
 from shardwright.spec.policy_schema import (
@@ -77,6 +78,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("hosts", "*"): HostSection,
     ("hosts",): InventorySection,
     ("hosts", "*", "ssh"): SshSection,
+    ("modules", "*"): ModuleSection,
     ("persistence",): PersistenceSection,
     ("storage", "*"): StorageSection,
     ("mounts", "*"): MountSection,

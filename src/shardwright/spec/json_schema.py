@@ -83,6 +83,9 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
         del peers["default"]
     parts["TlsSection"]["properties"]["auth_clients"]["enum"] += [True, False]
     made["properties"]["settings"]["additionalProperties"] = {"type": ["string", "number"]}
+    made["properties"]["modules"]["items"] = {"anyOf": [{"type": "string"}, {"$ref": "#/$defs/ModuleSection"}]}
+    module = parts["ModuleSection"]["properties"]
+    module["arguments"]["items"] = module["settings"]["additionalProperties"] = {"type": ["string", "number"]}
     classes = {"type": ["string", "array"], "items": {"type": "string"}, "description": "limits by class of clients"}
     made["properties"]["settings"]["properties"] = {"client-output-buffer-limit": classes}
     parts["PasswordSection"]["properties"]["command"]["minItems"] = 1

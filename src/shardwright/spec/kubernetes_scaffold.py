@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from shardwright.engines.known_modules import KNOWN, image_has_modules
 from shardwright.spec.model import Mode
 from shardwright.spec.scaffold import VARIABLE, head_lines, scalar, write_checked
 
@@ -47,6 +48,7 @@ def write_kubernetes_environment(
         "  networkPolicy:",
         "    clients: [{podSelector: {}}] # the pods of this namespace; or all",
         "",
+        *([f"modules: [{', '.join(KNOWN)}] # those of the image"] if image_has_modules(image) else []),
         "settings: {maxmemory: 600mb} # leaves room for saves below the limit",
         f"security: {{password: {{env: {VARIABLE}}}}} # or {{secret: NAME/KEY}}; never the password itself",
     ]

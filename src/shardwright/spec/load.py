@@ -19,6 +19,7 @@ from shardwright.spec import (
     firewall,
     kubernetes,
     mappings,
+    modules,
     sentinel,
     sidecar_checks,
     standalone,
@@ -136,6 +137,7 @@ def loads(
         standalone.check(made)
         sidecar_checks.check(made)
         firewall.check(made)
+        modules.check(made)
         known = (os.environ if env is None else env) if passwords else None
         if read_secret is not None and not made.problems and (pods := kubernetes.section_of(made)):
             made.read_secret = cache(partial(read_secret, pods))
@@ -186,6 +188,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         exporter=sidecar_checks.section_of(made, "exporter"),
         haproxy=sidecar_checks.section_of(made, "haproxy"),
         firewall=firewall.section_of(made),
+        modules=modules.section_of(made),
         from_inventory=bool(made.inventory_names),
     )
 

@@ -15,6 +15,7 @@ from shardwright.engines.acl_roles import Role
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
+from shardwright.model.server_modules import Module
 from shardwright.spec.backup_schedule import BackupSchedule
 from shardwright.spec.expose_model import Expose
 from shardwright.spec.firewall_model import FirewallSpec
@@ -411,6 +412,7 @@ class ClusterSpec:
     haproxy: Sidecar | None = None
     backup: BackupSchedule | None = None
     firewall: FirewallSpec | None = None
+    modules: tuple[Module, ...] = ()
     from_inventory: bool = False
     """Whether an inventory gave the hosts."""
 
@@ -429,6 +431,11 @@ class ClusterSpec:
     def needs_client_usage(self) -> bool:
         """Whether servers ask each other for certificates. The cluster bus always does."""
         return self.tls is not None and (self.mode.sharded or self.tls.auth_clients is not AuthClients.NO)
+
+    @property
+    def module_settings(self) -> dict[str, str]:
+        """The settings of all modules, by name."""
+        return {name: value for module in self.modules for name, value in module.settings}
 
     def setting(self, name: str, default: str) -> str:
         """The value of the setting `name` in `cluster.yml`, else `default`."""

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from shardwright.engines.known_modules import KNOWN
 from shardwright.errors import Problem, SpecError
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
@@ -133,6 +134,8 @@ def environment_text(
         SpecError: ``host-malformed``.
     """
     body = _remote(_parsed(hosts), shards, replicas, mode) if hosts else _local(name, shards * (1 + replicas), memory)
+    if engine == "redis":
+        body.append(f"# modules: [{', '.join(KNOWN)}] # in Redis's own packages, not in those of distributions")
     return "\n".join([*head_lines(name, engine, shards, replicas, mode), *body]) + "\n"
 
 

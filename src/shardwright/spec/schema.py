@@ -25,6 +25,7 @@ from shardwright.spec.model import (
     ServiceManager,
     Transport,
 )
+from shardwright.spec.modules_schema import ModuleSection
 from shardwright.spec.names import refuse
 from shardwright.spec.policy_schema import NetworkPolicySection, PatchSection, SecurityContextSection, policy_or_false
 from shardwright.spec.section import PathText, Section
@@ -336,6 +337,7 @@ class SpecSection(Section):
     settings: dict[str, Annotated[str, BeforeValidator(single_values.setting)]] = Field(
         default={}, description="directives of the server"
     )
+    modules: list[ModuleSection] = Field(default=[], description="modules that every server loads")
     persistence: PersistenceSection = Field(default=PersistenceSection(), description="what survives a restart")
     storage: list[StorageSection] = Field(default=[], description="directories for data and backups")
     mounts: list[MountSection] = Field(default=[], description="file systems to mount")

@@ -293,6 +293,11 @@ def _summaries(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
     return "\n".join(lines).encode()
 
 
+def _modules(_: FakeServer, __: Session, ___: list[bytes]) -> Answered:
+    """MODULE LIST, without the modules that some engines have built in."""
+    return []
+
+
 def _role(s: FakeServer, _session: Session, _argv: list[bytes]) -> Reply:
     c = s.copying
     if s.myself.replica:
@@ -341,6 +346,7 @@ COMMANDS: dict[str, Spec] = {
     "config": Spec(admin.config, 2),
     "info": Spec(_info, 1),
     "client": Spec(_client, 2),
+    "module": Spec(_modules, 2, 2),
     "role": Spec(_role, 1, 1),
     "memory": Spec(_memory, 3, 3, keys=_second),
     "dump": Spec(_dump, 2, 2, keys=_one),
@@ -366,6 +372,7 @@ READS: Final = frozenset(
         "auth",
         "info",
         "client",
+        "module",
         "role",
         "memory",
         "dump",

@@ -32,6 +32,7 @@ from shardwright.modes.cluster.plan.reshard import TOLERANCE
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.settings.adopt_settings import AdoptedSettings, adopted_settings
 from shardwright.platforms.hosts.seats import endpoints_of
+from shardwright.server.modules import as_entries
 from shardwright.server.running_settings import ServerFacts
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security
 
@@ -92,6 +93,7 @@ def _spec(
         persistence=settings.persistence,
         security=Security(password, open=password is None and not loopback),
         spread=_spread(hosts, teams),
+        modules=as_entries(node.view.modules for node in nodes),
     )
 
 

@@ -24,6 +24,7 @@ from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import OWN_DEFAULTS
 from shardwright.modes.settings.adopt_settings import adopted_settings
 from shardwright.platforms.hosts.platform import HostsPlatform
+from shardwright.server.modules import as_entries
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec, Mode, Security, SentinelSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
 
@@ -48,6 +49,7 @@ def sentinel_spec(name: str, state: State, password: Secret | None) -> AdoptedSp
         hosts=hosts,
         settings=settings.settings,
         persistence=settings.persistence,
+        modules=as_entries(view.modules for view in state.servers.values()),
         security=Security(password, open=password is None and not local),
         spread=Domain.HOST if servers == len(hosts) else Domain.NONE,
         sentinel=_options(state) if state.sentinels else None,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from shardwright.app.backup.local_engine import local_engine
@@ -13,28 +13,41 @@ from shardwright.backups.control.snapshot_server import SEAT, check_snapshot, lo
 from shardwright.errors import PlanError
 from shardwright.model.backup import ShardSnapshot
 from shardwright.model.progress import Moment, Progress, ProgressEvent
+from shardwright.model.server_modules import Module
 from shardwright.model.wording import count
 from shardwright.ports import Transport
 
 
-def check_backup(source: SetReader, progress: Progress, server: Path | None = None) -> None:
+def check_backup(
+    source: SetReader, progress: Progress, server: Path | None = None, modules: Sequence[str] = ()
+) -> None:
     """Let the engine check each snapshot, load it, and count its keys. For `server`, see `local_engine`.
+
+    `modules` are files on this machine, each followed by its arguments.
 
     Raises:
         ShardwrightError: a snapshot can't be loaded, or differs from the manifest.
     """
+    loaded = [*map(_module, modules)]
     with local_engine(server) as program:
         for shard in source.backup.shards:
             phase = f"load {shard.shard}"
             progress(ProgressEvent(Moment.STARTED, phase))
             with source.plain(shard.file) as file:
                 check_snapshot(program, file)
-                with loaded_snapshot(program, file) as reader:
+                with loaded_snapshot(program, file, loaded) as reader:
                     fault = next(_differences(shard, reader), "")
             if fault:
                 hint = f"use another backup: shardwright backup list {source.folder.parent}"
                 raise PlanError("backup-damaged", f"{source.folder}: {shard.shard} has {fault}", hint=hint)
             progress(ProgressEvent(Moment.FINISHED, phase, count(shard.counts.keys, "key")))
+
+
+def _module(text: str) -> Module:
+    file, *arguments = [text] if Path(text).is_file() else text.split() or [""]
+    if not Path(file).is_file():
+        raise PlanError("option-refused", f"the module {file!r} is no file", hint="name the .so file on this machine")
+    return Module(str(Path(file).absolute()), arguments=tuple(arguments))
 
 
 def _differences(shard: ShardSnapshot, reader: Transport) -> Iterator[str]:

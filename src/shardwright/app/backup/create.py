@@ -10,7 +10,7 @@ import shutil
 import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -25,11 +25,18 @@ from shardwright.app.backup.data_access import (
     unfinished_restore,
     without_differing_replicas,
 )
-from shardwright.app.backup.local_engine import local_engine
+from shardwright.app.backup.local_engine import local_engine, local_modules
 from shardwright.app.backup.old_sets import OldSets
 from shardwright.app.backup.second_copy import Destination, Retention, copy_backup, read_destination
 from shardwright.app.session import Session
-from shardwright.backups.control.ask_servers import UNANSWERED, ask, read_functions, read_info, read_loads
+from shardwright.backups.control.ask_servers import (
+    UNANSWERED,
+    ask,
+    read_functions,
+    read_info,
+    read_loads,
+    read_module_data,
+)
 from shardwright.backups.control.backup_directory import create_set, interrupted_set
 from shardwright.backups.control.copy_shard import NOT_SENT, ShardCopier
 from shardwright.backups.control.remote_stores import remote_store
@@ -157,7 +164,8 @@ def _save_set(session: Session, context: RunContext, place: Place) -> tuple[Path
     try:
         writer.check()
         with local_engine(request.server) as program:
-            copier = ShardCopier(context, partial(connect, session), writer, program, session.warn)
+            modules = local_modules(session.environment.spec)
+            copier = ShardCopier(context, partial(connect, session), writer, program, session.warn, modules)
             backup = _copied(session, plan, copier)
         writer = writer.renamed(backup.name)
         writer.finish(backup)
@@ -275,6 +283,7 @@ def _described(
     users = [text_of(line) for line in listed] if isinstance(listed, list) else []
     files = {USERS: "".join(f"{line}\n" for line in users).encode(), SPEC: session.environment.content}
     product, version = product_of(read_info(transport, first))
+    loaded = [read_module_data(transport, shard.primary) for shard in shards]
     return BackupSet(
         name=writer.folder.name.removesuffix(PARTIAL) + (PARTIAL if plan.down else ""),
         cluster=session.environment.spec.name,
@@ -287,4 +296,6 @@ def _described(
         users=tuple(line.split()[1] for line in users),
         files=dict(writer.add(name, data) for name, data in files.items()),
         missing_shards=plan.down,
+        modules=tuple({one.name: replace(one, arguments=()) for modules, _ in loaded for one in modules}.values()),
+        indexes=max(indexes for _, indexes in loaded),
     )

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.backup.chosen_set import chosen_set
-from shardwright.app.backup.local_engine import local_engine, product_of_program
+from shardwright.app.backup.local_engine import local_engine, local_modules, product_of_program
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
@@ -38,7 +38,7 @@ from shardwright.backups.control.snapshot_keys import Batch, read_batches
 from shardwright.backups.control.snapshot_server import SEAT, available_memory
 from shardwright.backups.control.throw_away_cluster import ADDRESS, free_ports, throw_away_servers
 from shardwright.backups.restore_hazards import drill_hazards
-from shardwright.model.backup import RestoredKeys, ShardSnapshot
+from shardwright.model.backup import BackupSet, RestoredKeys, ShardSnapshot
 from shardwright.model.backup_place import Place
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_apply
@@ -95,12 +95,20 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
                     text = f"{count(restored.keys, 'key')} of {backup.name}, made {backup.made}, were restored"
                     text += f" in {duration(measured.seconds)}{restored.remarks}"
                     finding = Finding("restored", Severity.INFO, backup.cluster, text)
-                    session.proof = session.mode.verify(context, extra_findings=(finding, *passed_over))
+                    session.proof = session.mode.verify(
+                        context, extra_findings=(finding, *passed_over, *_indexes(backup))
+                    )
 
             session = Session(made, HostsPlatform(), request, progress, wording=for_apply)
             outcome = run_stages(session, (restore_and_verify,))
         measured.report = outcome.report
     return outcome
+
+
+def _indexes(backup: BackupSet) -> Iterator[Finding]:
+    if backup.indexes:
+        text = "the search indexes were loaded with the snapshots, but only the keys were copied and compared"
+        yield Finding("not-restored", Severity.INFO, backup.cluster, text)
 
 
 def _restore(session: Session, context: RunContext, source: SetReader, program: Path) -> RestoredKeys:
@@ -109,7 +117,7 @@ def _restore(session: Session, context: RunContext, source: SetReader, program: 
     watch = ServerWatch((shard.primary for shard in shards), transport)
     restored, functions = RestoredKeys(), dict[str, bytes]()
     for snapshot in source.backup.shards:
-        with loaded(source, snapshot, program, context) as reader:
+        with loaded(session, source, snapshot, program, context) as reader:
             restored += _try_keys(session, context, snapshot, reader, shards)
             functions |= read_functions(reader, SEAT)
     load_functions(shards, functions, transport)
@@ -154,9 +162,9 @@ def _throw_away_cluster(program: Path, environment: Environment) -> Iterator[Env
     text = SPEC.format(
         name=environment.spec.name, engine=product_of_program(program), shards=len(ports), address=ADDRESS, ports=named
     )
-    spec, _ = loads(text, env={"PASSWORD": password})
+    spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec))
     with (
         TemporaryDirectory(prefix="shardwright-") as directory,
-        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock()),
+        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock(), spec.modules),
     ):
         yield replace(environment, spec=spec, warnings=())

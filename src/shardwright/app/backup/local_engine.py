@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import platform
 import subprocess
 from collections.abc import Iterator
@@ -12,7 +13,9 @@ from tempfile import TemporaryDirectory
 
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError
+from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.bundle.lookup import default_bundle, facts_of
+from shardwright.spec.model import ClusterSpec
 
 SECONDS = 120.0
 _OWN_SERVER = "name a valkey-server or redis-server of this machine: --server FILE; or use another Linux machine"
@@ -49,6 +52,14 @@ def keep_local_engine(session: Session) -> Path:
     program = session.resources.enter_context(local_engine(session.request.server))
     session.request = replace(session.request, server=program)
     return program
+
+
+def local_modules(spec: ClusterSpec) -> tuple[Module, ...]:
+    """Return the modules of `cluster.yml` that this machine has, with their paths here.
+
+    A backup names its modules, too. But a file that somebody else may have written must not choose code to run.
+    """
+    return tuple(replace(module, path=module.local) for module in spec.modules if os.path.isfile(module.local))
 
 
 def product_of_program(program: Path) -> str:

@@ -62,6 +62,7 @@ SUPPLIABLE = frozenset(
         "address-not-there",
         "disk-full",
         "distribution-service-running",
+        "module-file-missing",
         "nft-missing",
         "no-systemd",
         "open-files-low",

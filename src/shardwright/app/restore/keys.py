@@ -24,7 +24,7 @@ from shardwright.app.backup.data_access import (
     undisturbed,
     unfinished_restore,
 )
-from shardwright.app.backup.local_engine import keep_local_engine
+from shardwright.app.backup.local_engine import keep_local_engine, local_modules
 from shardwright.app.restore.preflight import require_running_fit
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
@@ -214,7 +214,7 @@ def write_backup(session: Session, context: RunContext, source: SetReader, plan:
     program = keep_local_engine(session)
     with key_writers(session, plan.targets, transport, replace=replace) as writers:
         for snapshot in plan.backup.shards:
-            with loaded(source, snapshot, program, context) as reader:
+            with loaded(session, source, snapshot, program, context) as reader:
                 require_readable(reader, writers[0])
                 session.admitted += (str(_step(snapshot)),)
                 ask(transport, keeper, begin_restore(plan.backup.name))
@@ -277,7 +277,7 @@ def restore_shard(session: Session, source: SetReader, name: str) -> RestoredKey
         watch = ServerWatch((shard.primary for shard in owners), transport)
         with (
             key_writers(session, shards, transport, replace=CONSENT in context.allowed) as writers,
-            loaded(source, snapshot, keep_local_engine(session), context) as reader,
+            loaded(session, source, snapshot, keep_local_engine(session), context) as reader,
         ):
             require_readable(reader, writers[0])
             session.admitted += (str(_step(snapshot)),)
@@ -310,10 +310,13 @@ def key_writers(
 
 
 @contextmanager
-def loaded(source: SetReader, snapshot: ShardSnapshot, program: Path, context: RunContext) -> Iterator[Transport]:
+def loaded(
+    session: Session, source: SetReader, snapshot: ShardSnapshot, program: Path, context: RunContext
+) -> Iterator[Transport]:
     """Provide a throw-away server with a snapshot, and report the step."""
     context.progress(ProgressEvent(Moment.STARTED, str(_step(snapshot))))
-    with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
+    modules = local_modules(session.environment.spec)
+    with source.plain(snapshot.file) as file, loaded_snapshot(program, file, modules) as reader:
         context.require_lock()
         yield reader
     context.progress(ProgressEvent(Moment.FINISHED, str(_step(snapshot))))

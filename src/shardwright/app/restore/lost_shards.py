@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial, reduce
 from operator import or_, sub
 
-from shardwright.app.backup.local_engine import keep_local_engine
+from shardwright.app.backup.local_engine import keep_local_engine, local_modules
 from shardwright.app.restore import keys as restore
 from shardwright.app.restore.planned_servers import planned_rooms, planned_targets
 from shardwright.app.restore.preflight import require_copyable, require_fit, require_running_fit
@@ -134,7 +134,8 @@ def _shards_with_keys(session: Session, source: SetReader, slots: SlotSet) -> li
     found = []
     for snapshot in source.backup.shards:
         if wanted := snapshot.slots & slots:
-            with source.plain(snapshot.file) as file, loaded_snapshot(keep_local_engine(session), file) as reader:
+            program, modules = keep_local_engine(session), local_modules(session.environment.spec)
+            with source.plain(snapshot.file) as file, loaded_snapshot(program, file, modules) as reader:
                 if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
                     found.append(snapshot.shard)
     return found
@@ -149,7 +150,7 @@ def _write(
         ask(transport, shard.primary, FLUSH_ALL)
     writers = [HiddenKeyWriter(shard, transport, check=check) for shard in shards]
     for snapshot in _snapshots_for(source, shards):
-        with restore.loaded(source, snapshot, keep_local_engine(session), context) as reader:
+        with restore.loaded(session, source, snapshot, keep_local_engine(session), context) as reader:
             restore.require_readable(reader, writers[0])
             restore.write_keys(snapshot, reader, writers, context)
             require_none(differing_samples(writers, reader))

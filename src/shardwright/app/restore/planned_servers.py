@@ -23,7 +23,7 @@ from shardwright.spec.model import ClusterSpec, Product
 Hosts = Mapping[str, HostResources]
 """See `Site.resources`."""
 _VECTOR_SETS = Version(8, 0)
-"""Since this version, Redis has a module built in. shardwright loads no others."""
+"""Since this version, Redis has a module built in."""
 
 
 def planned_targets(environment: Environment, hosts: Hosts) -> list[RestoreTarget]:

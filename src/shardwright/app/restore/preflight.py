@@ -9,15 +9,17 @@ from collections.abc import Iterable, Sequence
 from contextlib import closing
 from itertools import chain
 
-from shardwright.app.backup.local_engine import keep_local_engine
+from shardwright.app.backup.local_engine import keep_local_engine, local_modules
 from shardwright.app.session import Session
+from shardwright.backups.backup_modules import index_hazards, module_refusals, unlisted_modules
 from shardwright.backups.control.set_reader import SetReader
-from shardwright.backups.control.snapshot_server import loaded_snapshot
+from shardwright.backups.control.snapshot_server import NO_MODULE, loaded_snapshot
 from shardwright.backups.control.snapshot_trial import copy_refusals, read_target
-from shardwright.backups.restore_target import RestoreTarget, database_refusals, format_refusals
+from shardwright.backups.restore_target import RestoreTarget, database_refusals, format_refusals, unfit
 from shardwright.engines.snapshot_formats import format_in
-from shardwright.errors import PlanError
+from shardwright.errors import ApplyError, PlanError
 from shardwright.model.backup import ShardSnapshot
+from shardwright.model.consent import missing_consent
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.shard_state import ShardState
 from shardwright.ports import Transport
@@ -33,6 +35,7 @@ def require_running_fit(
     """Ask the primaries of `shards`, and call `require_fit` and `require_copyable` for them."""
     targets = [read_target(transport, shard.primary) for shard in shards]
     require_fit(source, snapshots, targets)
+    _refuse(module_refusals(source.backup, session.environment.spec.modules, targets))
     require_copyable(session, source, snapshots, targets)
 
 
@@ -54,15 +57,29 @@ def require_copyable(
     """Load each snapshot on this machine, and compare it with what the servers can take. Check the memory before.
 
     Raises:
-        ShardwrightError: ``local-engine-failed``, ``snapshot-refused``, ``restore-engine-older``, or
-            ``backup-does-not-fit``.
+        ShardwrightError: ``local-engine-failed``, ``snapshot-refused``, ``restore-engine-older``,
+            ``local-module-missing``, ``backup-does-not-fit``, or see `require_indexes`.
     """
+    spec = session.environment.spec
+    require_indexes(session, source, targets)
     program, phase = keep_local_engine(session), "try the snapshots on this machine"
     session.progress(ProgressEvent(Moment.STARTED, phase))
     for snapshot in snapshots:
-        with source.plain(snapshot.file) as file, loaded_snapshot(program, file) as reader:
-            _refuse(copy_refusals(snapshot, reader, targets))
+        try:
+            with source.plain(snapshot.file) as file, loaded_snapshot(program, file, local_modules(spec)) as reader:
+                _refuse(copy_refusals(snapshot, reader, targets))
+        except ApplyError as error:
+            if error.code == NO_MODULE and (unlisted := unlisted_modules(source.backup, spec.modules)):
+                raise unfit(f"{unlisted}: {error.message}", "list it under modules") from None
+            raise
     session.progress(ProgressEvent(Moment.FINISHED, phase))
+
+
+def require_indexes(session: Session, source: SetReader, targets: Sequence[RestoreTarget]) -> None:
+    """Raise ``hazard-not-allowed`` if copying the keys would lose search indexes."""
+    hazards = tuple(index_hazards(source.backup, targets))
+    if refusal := missing_consent(hazards, session.request.allow, "the restore"):
+        raise refusal
 
 
 def _format(source: SetReader, snapshot: ShardSnapshot) -> int:

@@ -14,7 +14,7 @@ from shardwright.app.backup.data_access import unfinished_restore
 from shardwright.app.environment import Environment
 from shardwright.app.restore.keys import omissions, plan_restore, require_room, write_backup
 from shardwright.app.restore.planned_servers import Hosts, planned_rooms, planned_shards, planned_targets
-from shardwright.app.restore.preflight import require_copyable, require_fit
+from shardwright.app.restore.preflight import require_copyable, require_fit, require_indexes
 from shardwright.app.restore.seed_boot import SeedBoot, memory_obstacle, obstacle, way
 from shardwright.app.restore.unfinished import accepts
 from shardwright.app.session import Session
@@ -157,6 +157,7 @@ def _restore(session: Session, context: RunContext, rebuild: Rebuild, files: See
         plan = plan_restore(session, source.backup, context.transport, closed=True)
         targets = [read_target(context.transport, shard.primary) for shard in plan.targets]
         require_fit(source, source.backup.shards, targets)  # their version may not have been known before
+        require_indexes(session, source, targets)
         session.close_steps()  # the record lists them before those of the copy
         result = write_backup(session, context, source, plan)
     context.progress(ProgressEvent(Moment.FINISHED, "restore"))

@@ -16,6 +16,7 @@ from shardwright.app.backup.data_access import note_keeper, unfinished_restore
 from shardwright.app.environment import Environment
 from shardwright.app.restore import keys as restore
 from shardwright.app.session import Session
+from shardwright.backups.backup_modules import module_obstacle
 from shardwright.backups.control.ask_servers import ask, read_functions
 from shardwright.backups.control.restore_keys import failed
 from shardwright.backups.control.restore_proof import missing_functions
@@ -56,6 +57,8 @@ def obstacle(environment: Environment, source: SetReader, version: Version | Ver
         return f"the backup has {len(backup.shards)} shards, and the cluster only {len(topology.nodes)} servers"
     if len(backup.shards) > len(topology.shards) and dict(topology.settings).get(seeding.MIN_REPLICAS, "0") != "0":
         return f"replicas would have to load snapshots too, but {seeding.MIN_REPLICAS} needs them as replicas"
+    if why := module_obstacle(backup, environment.spec.modules, len(topology.shards)):
+        return why
     wanted = version or VersionRange.parse(topology.versions)
     unreadable = blocked(backup.product, Version.parse(backup.version), topology.product, wanted)
     return unreadable.reason if unreadable else ""

@@ -7,11 +7,13 @@ from collections.abc import Iterable, Sequence
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.ports import Transport
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.function_libraries import read_libraries
 from shardwright.server.load import ServerLoad
+from shardwright.server.modules import LIST_MODULES, MODULE_INFO, count_indexes, read_modules
 from shardwright.server.replies import parse_fields, text_of
 
 SECONDS = 60.0
@@ -48,3 +50,11 @@ def read_loads(transport: Transport, seats: Iterable[Seat]) -> dict[Seat, Server
 def read_functions(transport: Transport, seat: Seat) -> dict[str, bytes]:
     """Return the code of each function library, by name. For errors, see `ask`."""
     return read_libraries(ask(transport, seat, LIST_FUNCTIONS)[0])
+
+
+def read_module_data(transport: Transport, seat: Seat) -> tuple[tuple[ModuleState, ...], int]:
+    """Return the modules of a server, and the number of its search indexes. For errors, see `ask`."""
+    (info,) = ask(transport, seat, MODULE_INFO)
+    listing = transport.ask({seat: (LIST_MODULES,)}, timeout=SECONDS)[seat]  # servers may have that command disabled
+    modules = None if isinstance(listing, Silence) else read_modules(listing[0])
+    return modules or (), count_indexes(info)

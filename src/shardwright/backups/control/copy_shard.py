@@ -15,12 +15,13 @@ from shardwright.backups.control.ask_servers import read_info
 from shardwright.backups.control.backup_directory import checksum, create_file, writing
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.control.slot_counts import count_per_slot
-from shardwright.backups.control.snapshot_server import available_memory, check_snapshot, loaded_snapshot
+from shardwright.backups.control.snapshot_server import NO_MODULE, available_memory, check_snapshot, loaded_snapshot
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.backup import CopyShard, ShardSnapshot, SnapshotCounts
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import Module
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, size
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
@@ -43,6 +44,7 @@ class ShardCopier:
         writer: the set.
         program: the server's binary on this machine.
         warn: called with warnings.
+        modules: those of the servers' modules that this machine has.
     """
 
     context: RunContext
@@ -50,6 +52,7 @@ class ShardCopier:
     writer: SetWriter
     program: Path
     warn: Callable[[str], object]
+    modules: Sequence[Module] = ()
 
     def copy(self, step: CopyShard, shard: ShardState, seats: Sequence[Seat]) -> ShardSnapshot:
         """Copy and check one shard. `seats` are all servers with data.
@@ -120,13 +123,19 @@ class ShardCopier:
             return check.result(), per_slot
 
     def _count(self, step: CopyShard, shard: ShardState, file: Path) -> tuple[int, ...]:
-        """Count the keys of each slot. Skipped if memory is short, so that small machines can still back up."""
+        """Count the keys of each slot. Skipped if memory or a module is lacking, so that any machine can back up."""
         if step.memory > (available := available_memory()) / 2:
             text = f"it needs {size(step.memory)}, more than half of the {size(available)} that this machine has free"
             self.warn(f"{step.shard} was checked, but not loaded: {text}")
             return ()
-        with loaded_snapshot(self.program, file) as reader:
-            return count_per_slot(reader, shard.slots)
+        try:
+            with loaded_snapshot(self.program, file, self.modules) as reader:
+                return count_per_slot(reader, shard.slots)
+        except ApplyError as error:
+            if error.code != NO_MODULE:
+                raise
+            self.warn(f"{step.shard} was checked, but not loaded: this machine lacks a module for it [{NO_MODULE}]")
+            return ()
 
 
 def _not_sent(step: CopyShard, why: str) -> ApplyError:

@@ -10,7 +10,7 @@ import re
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
@@ -23,8 +23,10 @@ from shardwright.errors import ApplyError
 from shardwright.model.backup import SnapshotCounts
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import Module
 from shardwright.model.wire import Silence
 from shardwright.ports import Clock, Transport
+from shardwright.server.modules import module_lines
 from shardwright.server.replies import parse_fields, text_of
 
 SEAT = Seat("throw-away server", "this machine")
@@ -40,6 +42,8 @@ _MEMORY = (
     ("/sys/fs/cgroup/memory.max", r"\d+", 1),
     ("/sys/fs/cgroup/memory/memory.limit_in_bytes", r"\d+", 1),
 )
+NO_MODULE = "local-module-missing"
+_MODULE_FAULT = re.compile(r"module data I can't load|Can't load module|Module .* failed|Module Configuration detected")
 _COUNT = r"\[info\] (\d+) {}\s"
 
 
@@ -75,18 +79,19 @@ def check_snapshot(program: Path, file: Path) -> SnapshotCounts:
 
 
 @contextmanager
-def tied_server(program: Path, file: Path, settings: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
+def tied_server(
+    program: Path, file: Path, settings: Mapping[str, str], modules: Sequence[Module] = ()
+) -> Iterator[subprocess.Popen[bytes]]:
     """Run a server inside a ``with`` block. It ends with this process, even if that is killed.
 
     Args:
         program: the server's binary.
         file: its configuration file, which is written here.
         settings: the directives of the configuration.
+        modules: the modules to load, with their paths on this machine.
     """
-    file.write_text(
-        "".join(f"{name} {value if name == 'replicaof' else quote(value)}\n" for name, value in settings.items()),
-        "utf-8",
-    )
+    lines = [f"{name} {value if name == 'replicaof' else quote(value)}" for name, value in settings.items()]
+    file.write_text("".join(f"{line}\n" for line in (*lines, *module_lines(modules))), "utf-8")
     words = ["sh", "-c", _TIED, "sh", str(program), str(file)]
     quiet = subprocess.DEVNULL
     process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=quiet, stderr=quiet)
@@ -99,8 +104,8 @@ def tied_server(program: Path, file: Path, settings: Mapping[str, str]) -> Itera
 class SnapshotServer:
     """A server with the data of `file`, which runs inside a ``with`` block. `program` is its binary."""
 
-    def __init__(self, program: Path, file: Path) -> None:
-        self._program, self._file = program, file
+    def __init__(self, program: Path, file: Path, modules: Sequence[Module] = ()) -> None:
+        self._program, self._file, self._modules = program, file, modules
         self._directory = socket_directory("socket")
         self._path, self._log = (Path(self._directory.name) / name for name in ("socket", "log"))
         self._running = ExitStack()
@@ -121,7 +126,7 @@ class SnapshotServer:
             "logfile": str(self._log),
         }
         file = Path(self._directory.name) / "conf"
-        self._process = self._running.enter_context(tied_server(self._program, file, settings))
+        self._process = self._running.enter_context(tied_server(self._program, file, settings, self._modules))
         return self
 
     def __exit__(
@@ -150,7 +155,7 @@ class SnapshotServer:
         """Wait until the server has loaded all data.
 
         Raises:
-            ApplyError: ``snapshot-refused``: the server stopped, or was not ready in time.
+            ApplyError: ``snapshot-refused``: the server stopped, or was not ready in time; `NO_MODULE`.
         """
         limit = clock.now() + START_SECONDS + _limit(self._file)
         while self._process is not None and self._process.poll() is None and clock.now() < limit:
@@ -159,13 +164,15 @@ class SnapshotServer:
                 return
             clock.sleep(PAUSE)
         log = self._log.read_text("utf-8", "replace").splitlines() if self._log.exists() else []
+        if any(map(_MODULE_FAULT.search, log)):
+            raise module_fault(f"{self._file} can't be read", log)
         raise _refused(self._file, " / ".join(log[-3:]) or "the server did not start")
 
 
 @contextmanager
-def loaded_snapshot(program: Path, file: Path) -> Iterator[Transport]:
+def loaded_snapshot(program: Path, file: Path, modules: Sequence[Module] = ()) -> Iterator[Transport]:
     """Provide the connection to `SEAT`, a throw-away server with the data of a snapshot. See `await_loaded`."""
-    with SnapshotServer(program, file) as snapshot:
+    with SnapshotServer(program, file, modules) as snapshot:
         reader = RespTransport(snapshot, connect=snapshot.connect, most_bytes=MOST_BYTES)
         try:
             snapshot.await_loaded(reader, RealClock())
@@ -185,6 +192,16 @@ def available_memory() -> int:
 
 def _limit(file: Path) -> float:
     return START_SECONDS + file.stat().st_size / SLOWEST
+
+
+def module_fault(what: str, log: Sequence[str]) -> ApplyError:
+    """Return the error for a server that lacks a module, or can't load one. `log` has the lines of its log."""
+    said = " / ".join(line.partition(" # ")[2] or line for line in log if _MODULE_FAULT.search(line))
+    hint = (
+        "copy the module to this machine, and name it in its entry under modules:  local: FILE  "
+        "For backup check: --module FILE"
+    )
+    return ApplyError(NO_MODULE, f"{what} on this machine without a working module; the engine says: {said}", hint=hint)
 
 
 def _refused(file: Path, said: str) -> ApplyError:

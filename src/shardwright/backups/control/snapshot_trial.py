@@ -8,6 +8,7 @@ from typing import cast
 from shardwright.backups.control.ask_servers import ask, read_info, read_loads
 from shardwright.backups.control.snapshot_server import MOST_BYTES, SEAT
 from shardwright.backups.restore_target import SETTINGS, RestoreTarget, unfit
+from shardwright.engines.known_modules import BUILT_IN
 from shardwright.engines.snapshot_formats import format_of
 from shardwright.engines.version import Version
 from shardwright.errors import PlanError
@@ -15,6 +16,7 @@ from shardwright.model.backup import ShardSnapshot
 from shardwright.model.seat import Seat
 from shardwright.model.wording import size
 from shardwright.ports import Transport
+from shardwright.server.modules import count_indexes
 from shardwright.server.replies import parse_settings, printable, product_of, text_of
 
 SCANNED = 2_000
@@ -43,7 +45,8 @@ def read_target(transport: Transport, seat: Seat) -> RestoreTarget:
     lines = (line for line in text_of(modules).splitlines() if line.startswith("module:name="))
     names = frozenset(line.removeprefix("module:name=").partition(",")[0] for line in lines)
     sharded = info.get("cluster_enabled") == "1"
-    return RestoreTarget(str(seat), product, Version.parse(version), sharded, parse_settings(settings), names)
+    indexes = count_indexes(modules)
+    return RestoreTarget(str(seat), product, Version.parse(version), sharded, parse_settings(settings), names, indexes)
 
 
 def copy_refusals(snapshot: ShardSnapshot, reader: Transport, targets: Sequence[RestoreTarget]) -> Iterator[PlanError]:
@@ -55,7 +58,8 @@ def copy_refusals(snapshot: ShardSnapshot, reader: Transport, targets: Sequence[
             yield engine_older(f"{target.name} has {target.engine}, and this machine {local.engine}")
     narrowest = min(targets, key=lambda target: target.largest_value)
     limit = min(narrowest.largest_value, MOST_BYTES)
-    lacking = {name: target for target in targets for name in local.modules - target.modules - {"lua"}}
+    built_in = (local.modules & BUILT_IN) - {"lua"}
+    lacking = {name: target for target in targets for name in built_in - target.modules}
     for key, kind, length in _unfit_keys(reader, limit if snapshot.memory > limit else 0, list(lacking)):
         found = f"{snapshot.shard} has the {kind} {key[:100]!r}"
         if not length:

@@ -6,13 +6,15 @@ They keep nothing on disk, and end with this process, even if that is killed.
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from subprocess import Popen
 
 from shardwright.backups.control.snapshot_server import START_SECONDS, tied_server
 from shardwright.errors import ApplyError
 from shardwright.model.secret import Secret
+from shardwright.model.server_modules import Module
 from shardwright.ports import Clock
 
 ADDRESS = "127.0.0.1"
@@ -45,7 +47,7 @@ def _is_free(port: int) -> bool:
 
 @contextmanager
 def throw_away_servers(
-    program: Path, ports: tuple[int, ...], password: Secret, directory: Path, clock: Clock
+    program: Path, ports: tuple[int, ...], password: Secret, directory: Path, clock: Clock, modules: Sequence[Module]
 ) -> Iterator[None]:
     """Run a server on each port of `free_ports` inside a ``with`` block.
 
@@ -55,10 +57,12 @@ def throw_away_servers(
         password: of all servers.
         directory: for their files; only its owner can enter it.
         clock: to wait until they answer.
+        modules: the modules to load, with their paths on this machine.
 
     Raises:
         ApplyError: ``local-engine-failed``: a server does not start.
     """
+    servers = {}
     with ExitStack() as running:
         for port in ports:
             own = directory / str(port)
@@ -75,20 +79,20 @@ def throw_away_servers(
                 "requirepass": password.reveal(),
                 "masterauth": password.reveal(),
             }
-            running.enter_context(tied_server(program, own / "conf", settings))
-        for port in ports:
-            _await_start(port, directory / str(port) / "log", clock)
+            servers[port] = running.enter_context(tied_server(program, own / "conf", settings, modules))
+        for port, server in servers.items():
+            _await_start(port, server, directory / str(port) / "log", clock)
         yield
 
 
-def _await_start(port: int, log: Path, clock: Clock) -> None:
+def _await_start(port: int, server: Popen[bytes], log: Path, clock: Clock) -> None:
     limit = clock.now() + START_SECONDS
-    while clock.now() < limit:
+    while clock.now() < limit and server.poll() is None:
         try:
             socket.create_connection((ADDRESS, port), timeout=1).close()
             return
         except OSError:
             clock.sleep(0.05)
     said = log.read_text("utf-8", "replace").splitlines()[-3:] if log.exists() else ["nothing"]
-    text = f"a server on port {port} did not start within {START_SECONDS:.0f} s; it says: {' / '.join(said)}"
+    text = f"a server on port {port} ended, or did not start within {START_SECONDS:.0f} s; it says: {' / '.join(said)}"
     raise ApplyError("local-engine-failed", text, hint="run the command on another Linux machine")

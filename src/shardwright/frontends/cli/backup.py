@@ -137,10 +137,15 @@ def _summary(listed: ListedSet) -> str:
 @backup.command("check")
 @click.argument("folder", metavar="FOLDER", type=FOLDER)
 @_server_option
+@click.option(
+    "--module", "modules", metavar="FILE", multiple=True, help="Module on this machine that keys need. May be repeated."
+)
 @_identity_option
 @_signers_option
 @exits_with_code
-def check(folder: Place, server: Path | None, identity: Path | None, signers: Path | None) -> None:
+def check(
+    folder: Place, server: Path | None, modules: tuple[str, ...], identity: Path | None, signers: Path | None
+) -> None:
     """Load the backup in FOLDER into a throw-away server on this machine, and count its keys."""
     from shardwright.app.backup.check import check_backup
     from shardwright.app.backup.chosen_set import named_set
@@ -148,7 +153,7 @@ def check(folder: Place, server: Path | None, identity: Path | None, signers: Pa
     from shardwright.model.wording import count
 
     with _progress() as progress, named_set(folder, identity, signers, progress) as source:
-        check_backup(source, progress, server)
+        check_backup(source, progress, server, modules)
     made = source.backup
     text = f"{count(len(made.shards), 'shard')}, {count(made.keys, 'key')}, made {made.made}"
     click.echo(f"partial: {text}; {lack_of(made)}" if made.partial else f"good: {text}")

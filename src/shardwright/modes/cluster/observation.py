@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from shardwright.model.endpoint import NodeId, host_port
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
 from shardwright.server.load import ServerLoad
@@ -103,6 +104,7 @@ class NodeView:
         libraries: number of function libraries.
         functions: hashes of their code, by name; empty if not asked.
         load: the values that changed settings are checked against.
+        modules: the modules that it has loaded from files; None if it does not tell.
     """
 
     seat: Seat
@@ -137,6 +139,7 @@ class NodeView:
     libraries: int = 0
     functions: Mapping[str, str] = field(default_factory=dict)
     load: ServerLoad = field(default_factory=ServerLoad)
+    modules: tuple[ModuleState, ...] | None = ()
 
     @property
     def at(self) -> str:

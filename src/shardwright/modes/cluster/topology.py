@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import Module
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +47,7 @@ class Topology:
             are drained, emptied and forgotten.
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
         left_out: seats whose configuration files this run does not write. They keep their settings.
+        modules: the modules of every server.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
     """
 
@@ -64,6 +66,7 @@ class Topology:
     even_primaries: bool = False
     left_out: frozenset[Seat] = frozenset()
     inventory_addresses: frozenset[tuple[str, int]] | None = None
+    modules: tuple[Module, ...] = ()
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from shardwright.model.server_modules import ModuleState
 from shardwright.server.load import ServerLoad
 from shardwright.server.running_settings import ServerFacts
 
@@ -58,3 +59,7 @@ class ObservedServer(ServerFacts, ObservedProcess, Protocol):
     @property
     def load(self) -> ServerLoad:
         """Data and clients of the server, to judge what changed settings would do to them."""
+
+    @property
+    def modules(self) -> tuple[ModuleState, ...] | None:
+        """The modules that it has loaded from files; None if it does not tell."""

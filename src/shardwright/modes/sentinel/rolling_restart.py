@@ -18,7 +18,7 @@ from shardwright.modes.sentinel.standalone import restart_hazards
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.modes.settings.restart_needs import require_upgrade_path
+from shardwright.modes.settings.restart_needs import needs_rewrite, require_upgrade_path
 from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 from shardwright.server.limits import replicas_to_write
 
@@ -36,7 +36,7 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     for seat in todo:
         require_upgrade_path(topology, seat, state.servers[seat])
     if todo and topology.standalone:
-        return (restart_phase(primary, state),), tuple(restart_hazards(primary, state))
+        return (_restart(topology, primary, state),), tuple(restart_hazards(primary, state))
     if todo and state.servers[primary].keys:
         require_sync_memory(primary, state.servers[primary].memory, state.memory.get(primary, 0))
     first: tuple[Phase, ...] = ()
@@ -46,23 +46,27 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     sentinels = [seat for seat in topology.sentinels if seat in state.outdated]
     replicas = [seat for seat in todo if seat != primary]
     replicas.sort(key=lambda seat: state.servers[seat].primary_link_up)  # first those that have lost their primary
-    phases = [restart_phase(seat, state) for seat in (*sentinels, *replicas)]
+    phases = [_restart(topology, seat, state) for seat in (*sentinels, *replicas)]
     leading = primary
     if primary in todo:
         leading = next_primary(topology, state, primary)
         phases += switchover_phases(topology, state, primary, leading)
-        phases += [restart_phase(primary, state)]
+        phases += [_restart(topology, primary, state)]
     asked = topology.asked_primary
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
     return (*first, *phases), tuple(_write_pauses(topology, state, todo))
 
 
-def restart_phase(seat: Seat, state: State) -> Phase:
+def _restart(topology: Topology, seat: Seat, state: State) -> Phase:
+    return restart_phase(seat, state, rewrite=seat in state.servers and needs_rewrite(topology, state.servers[seat]))
+
+
+def restart_phase(seat: Seat, state: State, *, rewrite: bool = False) -> Phase:
     """Restart one server or Sentinel. The time limit includes loading its data and copying that of the primary."""
     memory = max(view.memory for view in state.servers.values()) if seat in state.servers else 0
     damaged = seat in state.servers and state.servers[seat].write_errors and state.servers[seat].aof_enabled
-    step = Restart(seat, "; ".join(state.outdated[seat]), after_rewrite=damaged)
+    step = Restart(seat, "; ".join(state.outdated[seat]), after_rewrite=damaged or rewrite)
     return Phase("restart", (step,), Until.RESTARTED, START_LIMIT + 2 * memory / BYTES_A_SECOND)
 
 

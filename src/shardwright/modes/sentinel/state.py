@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.load import ServerLoad
@@ -38,7 +39,7 @@ class ServerView:
         saved: when it wrote that snapshot, or started; seconds since 1970.
         links: the addresses of the replicas that it lists. One whose host has died stays until ``repl-timeout``.
         watchers: how many Sentinels are connected to it. Only a standalone server is asked for that.
-        product, version, settings, run_id, pid, syncing, aof_enabled, failing, load: see `ObservedServer`.
+        product, version, settings, run_id, pid, syncing, aof_enabled, failing, load, modules: see `ObservedServer`.
     """
 
     at: Address
@@ -65,6 +66,7 @@ class ServerView:
     saved: int = 0
     links: frozenset[Address] = frozenset()
     watchers: int = 0
+    modules: tuple[ModuleState, ...] | None = ()
 
     def contains(self, other: ServerView) -> bool:
         """Whether this server is known to have every write that `other` has."""

@@ -15,6 +15,7 @@ from types import MappingProxyType
 from shardwright.errors import Problem, SpecError
 from shardwright.model.process import beside
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import Module
 from shardwright.model.servers import Settings
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
@@ -62,6 +63,7 @@ class Topology:
         product: ``redis`` or ``valkey``.
         versions: the version range, as text.
         spares: the servers of hosts that are leaving.
+        modules: the modules of every server.
         left_out: servers whose files this run does not write. They keep their current settings.
         asked_primary: the server that the user wants as the primary after this run; None to keep the current one.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
@@ -85,6 +87,7 @@ class Topology:
     inventory_addresses: frozenset[tuple[str, int]] | None = None
     marked_sentinels: bool = False
     proxies: tuple[Seat, ...] = ()
+    modules: tuple[Module, ...] = ()
     serverless: tuple[Seat, ...] = ()
 
     @property
@@ -128,7 +131,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         raise SpecError(
             [Problem("not-enough-instances", "hosts", str(len(seats)), str(spec.nodes_wanted), "add ports")]
         )
-    given = {_ALIASES.get(name, name): value for name, value in spec.settings}
+    given = {_ALIASES.get(name, name): value for name, value in spec.settings} | spec.module_settings
     product = Product.VALKEY if spec.engine.product is Product.BUNDLED else spec.engine.product
     marked = {host.name for host in spec.hosts if host.sentinel and not host.leaving}
     defaults = {**OWN_DEFAULTS, **(FEW_REPLICAS if spec.replicas < 2 else {})}
@@ -142,6 +145,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         settings=tuple(sorted({**defaults, **given, **persistence_settings(spec)}.items())),
         product=product.value,
         versions=spec.engine.version,
+        modules=spec.modules,
         inventory_addresses=inventory_addresses(spec),
         marked_sentinels=bool(marked),
         proxies=_reachable_proxies(spec, seats),

@@ -20,7 +20,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.replication.observed_server import ObservedProcess, ObservedServer
 from shardwright.modes.security.tls_phases import SET_LIVE
-from shardwright.modes.settings.running_servers import Wanted
+from shardwright.modes.settings.wanted import Wanted
+from shardwright.server.modules import module_differences, removed_modules
 from shardwright.server.running_settings import ServerFacts, table_of
 from shardwright.server.settings_diff import differing_settings, is_live
 from shardwright.server.start_lines import NO_REASON
@@ -71,6 +72,7 @@ def reasons_by_host(
         return tuple(reasons)
     reasons += [start.reason] if start.reason else []
     if start.rewritten:
+        reasons += module_differences(topology.modules, view.modules)
         set_live = {
             ANNOUNCED_IP,
             ANNOUNCED_HOSTNAME,
@@ -101,7 +103,12 @@ def reasons_by_view(topology: Wanted, view: ObservedServer) -> tuple[str, ...]:
         return (_engine(topology, view),)
     wanted = {**dict(topology.settings), **dict(topology.live)}
     known = {name: value for name, value in wanted.items() if name.lower() in view.settings}
-    return tuple(_lines(view, known, view.settings, wanted))
+    return *module_differences(topology.modules, view.modules), *_lines(view, known, view.settings, wanted)
+
+
+def needs_rewrite(topology: Wanted, view: ObservedServer) -> bool:
+    """Whether the append-only file may have commands of a module that a restart removes."""
+    return view.aof_enabled and bool(removed_modules(topology.modules, view.modules))
 
 
 def dropped_settings(

@@ -2,43 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-from typing import Protocol
+from collections.abc import Iterator, Mapping
 
 from shardwright.engines import ENGINES, advisories, engine_of
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import SpecError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.model.servers import Servers
 from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.settings.module_findings import module_findings
+from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
 
 
-class Wanted(Servers, Protocol):
-    """What the servers should run. The topology of each mode has these properties."""
-
-    @property
-    def name(self) -> str:
-        """The name of the deployment."""
-
-    @property
-    def product(self) -> str:
-        """``redis`` or ``valkey``."""
-
-    @property
-    def versions(self) -> str:
-        """The version range, as text."""
-
-    @property
-    def left_out(self) -> Collection[Seat]:
-        """Servers whose files this run does not write."""
-
-
-def running(wanted: Wanted, servers: Mapping[Seat, ServerFacts]) -> Iterator[Finding]:
-    """Check product, version and settings of every server. Also finds mixed versions and security advisories.
+def running(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
+    """Check product, version, settings and modules of every server. Also finds mixed versions and security advisories.
 
     Args:
         wanted: what the servers should run.
@@ -50,6 +30,7 @@ def running(wanted: Wanted, servers: Mapping[Seat, ServerFacts]) -> Iterator[Fin
     yield from versions
     settings = [finding for seat, server in servers.items() for finding in _settings(wanted, seat, server)]
     yield from settings
+    yield from module_findings(wanted, servers)
     found = sorted({f"{server.product} {server.version}" for server in servers.values()})
     if any(seat not in servers for seat in wanted.nodes):
         return

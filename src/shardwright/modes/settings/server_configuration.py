@@ -13,6 +13,7 @@ from shardwright.model.process import Home
 from shardwright.model.servers import Servers
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
+from shardwright.server.modules import load_lines
 from shardwright.spec.model import ClusterSpec
 
 STOP_SECONDS = 900.0
@@ -72,6 +73,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "replication_user": replication.user if replication is not None and replication.user != DEFAULT else "",
         "replication_password": replication.password.reveal() if replication is not None else "",
         "users": [*users.lines(security)],
+        "modules": [*load_lines(spec.modules)],
         "live": servers.live,
         "settings": servers.settings,
     }

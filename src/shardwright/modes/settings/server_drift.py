@@ -14,7 +14,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.restart_needs import reasons_by_host
-from shardwright.modes.settings.running_servers import Wanted
+from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.config_lines import ConfigFile, line_differences
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.running_settings import SECRETS, undeclared
@@ -28,6 +28,10 @@ _FIXES = {
     "users-unread": (Fix.PERSON, "a list of its users"),
     "user-open": (Fix.PERSON, "only administrators of cluster.yml"),
     "user-unnamed": (Fix.PERSON, "only administrators of cluster.yml"),
+    "module-missing": (Fix.RESTART, "the modules of cluster.yml"),
+    "module-differs": (Fix.RESTART, "the modules of cluster.yml"),
+    "modules-mixed": (Fix.PERSON, "the same version on every server"),
+    "modules-unread": (Fix.PERSON, "a list of its modules"),
     "product-differs": (Fix.PERSON, "the engine of cluster.yml"),
     "version-differs": (Fix.DEPLOY, "the version of cluster.yml"),
 }

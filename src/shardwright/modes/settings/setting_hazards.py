@@ -13,7 +13,7 @@ from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wording import size
 from shardwright.modes.replication.observed_server import ObservedServer
-from shardwright.modes.settings.running_servers import Wanted
+from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.running_settings import table_of
 from shardwright.server.setting_harms import Harm, new_harms
 from shardwright.server.settings_diff import differing_settings

@@ -24,6 +24,7 @@ from shardwright.platforms.kubernetes.containers import (
     sidecar_secret,
 )
 from shardwright.platforms.kubernetes.expose import address_lines, service_values
+from shardwright.platforms.kubernetes.module_pods import variable_of, without_modules
 from shardwright.platforms.kubernetes.network_policy import egress_policy, policy_values
 from shardwright.platforms.kubernetes.patches import patched, patched_labels
 from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
@@ -126,6 +127,7 @@ def _manifests(
 ) -> Iterator[Manifest]:
     kube, server = pods_of(spec), processes[0]
     public, secret = _configuration(spec, server)
+    public = without_modules(spec, public)
     if appendonly:
         public = with_appendonly("\n".join(public), appendonly).splitlines()
     common = {**_common(spec, kube, server), **container_values(spec, kube, processes)}
@@ -217,6 +219,7 @@ def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[st
         "port": kube.port,
         "expose": kube.expose,
         "linger": LINGER,
+        "module_lines": variable_of(spec),
         "bus_port": home_of(spec, kube, server).ports.get("bus", 0),
     }
 

@@ -16,6 +16,7 @@ from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
 
@@ -39,6 +40,7 @@ def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context
     with_defaults, _ = restart_needs(topology, state, context.supervisor, transport)
     if with_defaults.settings != topology.settings:
         state = read_state(with_defaults, transport)
+    refuse_module_removal(topology, state.views, transport)
     ports = context.tls.hazards(running) if context.tls is not None else ()
     serving = {seat: view for seat, view in state.views.items() if not is_restoring(view)}
     hazards = (*vanished_hazards(topology, state), *ports, *setting_hazards(with_defaults, serving, state.data_of))

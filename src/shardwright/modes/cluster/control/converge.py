@@ -23,6 +23,7 @@ from shardwright.modes.cluster.control.observe import read_state, refit
 from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.refused_steps import TRIES
+from shardwright.modes.cluster.control.search_indexes import index_hazards
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.fingerprint import basis
@@ -31,6 +32,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 
 ROUNDS = 24
@@ -116,6 +118,8 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
     state = replace(_with_outdated(topology, state, consented, context), differing=differing)
     made = plan(topology, state)
+    made = replace(made, hazards=(*made.hazards, *index_hazards(made, state, context.transport)))
+    refuse_restart_without_modules(topology, made.phases, state.views, context.transport)
     forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}
     outcome = Outcome(topology, state, made, context.record, forgot, known)
     try:
@@ -148,6 +152,7 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
         elif not keys_counted and any(isinstance(step, Restart) for step in phase.steps):
             refuse_restart_with_hidden_keys(outcome.state, context.transport)
             keys_counted = outcome.state.agreed
+        refuse_restart_without_modules(topology, (phase,), outcome.state.views, context.transport)
         after = runner.carry_out(phase, outcome.state, last=failures == TRIES - 1)
         if after is None and phase.until in (Until.MOVED, Until.OWNER_KNOWN, Until.CLOSED):
             failures += 1

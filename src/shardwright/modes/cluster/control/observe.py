@@ -25,6 +25,7 @@ from shardwright.ports import Answer, ReplyError, Transport
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.error_replies import silence_reason
 from shardwright.server.function_libraries import hashes, read_libraries
+from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
 
 ALWAYS = (
@@ -79,16 +80,17 @@ def observe(
 
     Takes at most about twice `timeout` seconds. A node that fails becomes a silence, never an exception.
     """
-    asked = look_commands(settings)
-    answers = transport.ask(dict.fromkeys(seats, asked), timeout=timeout)
+    look = look_commands(settings)
+    answers = transport.ask(dict.fromkeys(seats, (*look, LIST_MODULES)), timeout=timeout)
     views: dict[Seat, NodeView] = {}
     silences: dict[Seat, Silence] = {}
     for seat, answer in answers.items():
-        seen = read_view(seat, answer, transport)
-        if isinstance(seen, Silence):
+        if isinstance(answer, Silence):
+            silences[seat] = answer
+        elif isinstance(seen := read_view(seat, answer[: len(look)], transport), Silence):
             silences[seat] = seen
         else:
-            views[seat] = seen
+            views[seat] = replace(seen, modules=read_modules(answer[-1]) if len(answer) > len(look) else None)
     return Observation(_with_functions(_with_stray_keys(views, transport, timeout), transport, timeout), silences)
 
 

@@ -21,6 +21,7 @@ from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_re
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
+from shardwright.modes.cluster.control.search_indexes import index_hazards
 from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.fingerprint import Basis, basis
@@ -35,6 +36,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import refused
 from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
 from shardwright.modes.security.password_findings import standing_findings
+from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.modes.settings.restart_needs import outdated_findings
 from shardwright.ports import Transport
@@ -130,11 +132,12 @@ def _foreseen(
     moves = any(phase.until in (Until.MOVED, Until.CLOSED) for phase in made.phases)  # they may bring hidden keys back
     if not moves and any(isinstance(step, Restart) for step in made.steps):
         refuse_restart_with_hidden_keys(state, transport)
+    refuse_module_removal(fitted, state.views, transport)
     before, after = around
     seats = _all_seats(topology)
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
-    made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
+    made = replace(made, phases=phases, hazards=(*hazards, *made.hazards, *index_hazards(made, state, transport)))
     return PlanPreview(made, price_plan(made, state, transport), basis_of)
 
 

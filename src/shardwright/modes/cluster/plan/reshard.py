@@ -88,15 +88,19 @@ def _worth_it(owned: Mapping[Seat, SlotSet], quotas: Mapping[Seat, int]) -> bool
 
 
 def _step(move: Move, state: ClusterState) -> MigrateSlots:
-    """Plan an atomic migration if both ends support it and have only database 0.
+    """Plan an atomic migration if both ends support it, and have only database 0 and no modules.
 
     The target of an atomic migration passes the source's commands on to its replicas, `SELECT` included, between its own
     writes. It does not note the change of the database, so its replicas apply later writes to the wrong one. Empty
     databases count, too: a client may start to use one during the move.
+
+    Valkey refuses an atomic migration if a module does not declare support for it. If it does, the module's keys arrive
+    as its own commands, which the replication user may not be allowed to run.
     """
     source, target = state.nodes[move[0]], state.nodes[move[1]]
     supported = all(supports(end.view, Capability.ATOMIC_SLOT_MIGRATION) for end in (source, target))
-    atomic = supported and _databases(source) == 1 and _databases(target) == 1
+    plain = not source.view.modules and not target.view.modules
+    atomic = supported and plain and _databases(source) == 1 and _databases(target) == 1
     return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, _databases(target))
 
 

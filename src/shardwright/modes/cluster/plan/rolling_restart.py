@@ -29,7 +29,7 @@ from shardwright.modes.cluster.plan.write_pauses import write_pause_hazards
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.replication.sync_memory import require_sync_memory
-from shardwright.modes.settings.restart_needs import require_upgrade_path
+from shardwright.modes.settings.restart_needs import needs_rewrite, require_upgrade_path
 
 START_LIMIT = 120.0
 BYTES_A_SECOND = 10 * 2**20
@@ -98,14 +98,15 @@ def restart_idle_phase(topology: Topology, state: ClusterState) -> Phase | None:
     nodes = tuple(n for n in topology.nodes if n in state.outdated and _idle(n, state))
     for node in nodes:
         require_upgrade_path(topology, node, state.nodes[node].view)
-    steps = tuple(_restart_step(n, state.outdated[n], state) for n in nodes)
+    steps = tuple(_restart_step(topology, n, state.outdated[n], state) for n in nodes)
     return Phase("restart", steps, Until.STARTED, START_LIMIT) if steps else None
 
 
-def _restart_step(node: Seat, why: tuple[str, ...], state: ClusterState) -> Restart:
+def _restart_step(topology: Topology, node: Seat, why: tuple[str, ...], state: ClusterState) -> Restart:
     """A restart. If a write to the append-only file has failed, the file may be damaged, so it is rewritten first."""
     view = state.nodes[node].view
-    return Restart(node, "; ".join(why), after_rewrite=view.write_errors and view.aof_enabled)
+    damaged = view.write_errors and view.aof_enabled
+    return Restart(node, "; ".join(why), after_rewrite=damaged or needs_rewrite(topology, view))
 
 
 def _idle(node: Seat, state: ClusterState) -> bool:
@@ -137,7 +138,7 @@ def _replicas(course: _Progress) -> tuple[Seat, ...]:
 
 
 def _restart(course: _Progress, nodes: tuple[Seat, ...]) -> None:
-    steps = tuple(_restart_step(n, course.todo.pop(n), course.state) for n in nodes)
+    steps = tuple(_restart_step(course.topology, n, course.todo.pop(n), course.state) for n in nodes)
     course.lagging -= set(nodes)
     course.phases.append(Phase("restart", steps, Until.RESTARTED, _limit(course.state, nodes)))
 

@@ -25,6 +25,7 @@ from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds, 
 from shardwright.modes.sentinel.plan import plan
 from shardwright.modes.sentinel.state import State, busy, incomplete, loading, unlinked, unsettled
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
 
 ROUNDS = 12
@@ -80,6 +81,7 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
         refuse_upgrade_path(state.servers, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
     first = made = plan(topology, _judged(topology, state, consented, differing, context))
+    refuse_restart_without_modules(topology, first.phases, state.servers, context.transport)
     runner, rounds = PhaseRunner(topology, context, consented), ROUNDS + len(first.phases)
     for turn in count(1):
         require_consent(made, context.allowed)
@@ -89,6 +91,7 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
             text = f"after {rounds} phases there is still something to do: {made.steps[0]}"
             hint = "something else changes this deployment at the same time; stop it and run again"
             raise ApplyError("does-not-converge", text, hint=hint)
+        refuse_restart_without_modules(topology, made.phases[:1], state.servers, context.transport)
         runner.carry_out(made.phases[0], state)
         state = await_settled(topology, context, repairing=bool(unsettled(state)))
         copied = {step.node for step in made.phases[0].steps if isinstance(step, ForceFullResync)}

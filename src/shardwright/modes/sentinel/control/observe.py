@@ -21,6 +21,7 @@ from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, To
 from shardwright.modes.settings.control.read_clients import loads_with_clients
 from shardwright.ports import Answer, Command, Transport
 from shardwright.server.error_replies import silence_reason
+from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
 
 ALWAYS = (
@@ -39,7 +40,8 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
     If one gives no view, the state has a `Silence` for it; nothing is raised.
     """
     questions = server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS, *settings])])
-    servers = dict.fromkeys(topology.all_servers, (*questions, COUNT_WATCHERS) if topology.standalone else questions)
+    watchers = (COUNT_WATCHERS,) if topology.standalone else ()
+    servers = dict.fromkeys(topology.all_servers, (*questions, *watchers, LIST_MODULES))
     sentinels = dict.fromkeys(topology.all_sentinels, sentinel_questions(topology.primary_name))
     views: dict[Seat, ServerView] = {}
     watching: dict[Seat, SentinelView] = {}
@@ -54,7 +56,7 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
             if seat in sentinels:
                 watching[seat] = parse_sentinel(at, answer)
             else:
-                views[seat] = parse_server(at, answer)
+                views[seat] = replace(parse_server(at, answer[:-1]), modules=read_modules(answer[-1]))
         except (Unreadable, ObservationError) as error:
             silences[seat] = Silence(seat, silence_reason(str(error)), printable(str(error)))
     return without_departed(topology, State(views, watching, silences, standalone=topology.standalone))

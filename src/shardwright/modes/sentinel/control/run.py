@@ -33,6 +33,7 @@ from shardwright.modes.sentinel.state import State, incomplete
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
+from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.modes.settings.control.monitor_clients import monitor_findings
 from shardwright.modes.settings.restart_needs import outdated_findings
 
@@ -82,6 +83,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     state = observe(topology, context.transport)
     vanished_hazards(topology, state)  # says more than the silence of a host that took the place of a vanished one
     refuse_silent(topology, state)
+    refuse_module_removal(topology, state.servers, context.transport)
     facts = basis(topology, state)
     if context.supervisor is None:
         state = state if context.closing else outdated_by_view(topology, state, context)
@@ -110,6 +112,7 @@ def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
     topology, state, _ = restart_needs(topology, observe(topology, context.transport), context)
     refuse_other_names(topology, state)
     refuse_watched(state)
+    refuse_module_removal(topology, state.servers, context.transport)
     vanished = vanished_hazards(topology, state)
     state = with_clients(topology, state, context.transport)
     hazards = changed_setting_hazards(topology, state)

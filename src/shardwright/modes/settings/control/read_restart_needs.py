@@ -21,7 +21,7 @@ from shardwright.modes.settings.restart_needs import (
     reasons_by_host,
     settings_to_read,
 )
-from shardwright.modes.settings.running_servers import Wanted
+from shardwright.modes.settings.wanted import Wanted
 from shardwright.ports import Supervisor, Transport
 from shardwright.server.replies import parse_settings
 

@@ -144,6 +144,7 @@ def blueprint(
         control=site.paths.control if site.manager is ServiceManager.DIRECT else "",
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
+        modules=spec.modules,
     )
     return replace(made, firewall=rules_of(spec, made))
 

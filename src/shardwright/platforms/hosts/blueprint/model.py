@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.process import SERVER, beside
 from shardwright.model.seat import Seat
+from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.firewall.rules import Rules
 from shardwright.spec.model import ServiceManager
 
@@ -169,6 +170,7 @@ class Blueprint:
     Attributes:
         sidecars: the processes that only accompany the servers, such as exporters.
         programs: paths of the programs that the sidecars need.
+        modules: the modules that the servers load.
         guard: path of the guard script. After the files are written and before the servers start, run ``guard adopt
             PORT...``: it marks new data directories, and fails if the data of a marked one is gone.
         control: script of the direct manager (``control start|stop|status|restart PORT...|all``); empty with systemd
@@ -195,6 +197,7 @@ class Blueprint:
     ca: str = ""
     layout: tuple[tuple[str, str], ...] = ()
     firewall: Rules | None = None
+    modules: tuple[Module, ...] = ()
 
     @property
     def encrypted(self) -> bool:

@@ -58,6 +58,7 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     """The guard, and the script of the direct manager if the host uses that."""
     values = _common(site) | {
         "layout": site.layout,
+        "modules": bool(site.spec.modules),
         "ports": " ".join(str(one.port) for one in running),
         "others": [_launched(site, one) for one in running if one.process.name != SERVER and not one.process.sidecar],
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
@@ -116,7 +117,16 @@ def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
     words = "".join(f" {FILTERS['unit_exec'](word)}" for word in process.arguments)
     values = _common(site) | _kind(site, process) | {"arguments": words, "stop": f"{process.stop / 60:g}min"}
     values |= {"config_name": name, "sentinel_services": sentinel_services}
+    values |= {"module_paths": _module_paths(site) if process.name == SERVER else ()}
     return _file(site, path, "systemd/node@.service.j2", values)
+
+
+def _module_paths(site: Site) -> tuple[str, ...]:
+    """What the unit must allow to be executed: each module, and the libraries beside it, but nothing that servers write."""
+    files = [PurePosixPath(module.path) for module in site.spec.modules]
+    written = (site.paths.data, site.paths.run, PurePosixPath("/tmp"), PurePosixPath("/var/tmp"))  # noqa: S108 - compared
+    directories = [file.parent for file in files if not any(path.is_relative_to(file.parent) for path in written)]
+    return tuple(dict.fromkeys(map(str, (*directories, *files))))
 
 
 def _openrc(site: Site, one: Running, sentinel_services: str) -> File:
@@ -193,9 +203,10 @@ def _common(site: Site) -> dict[str, object]:
 
 
 def _below(site: Site, *tops: str) -> bool:
-    """Whether a path of the cluster or the server binary is below one of `tops`, which the unit can hide."""
+    """Whether a path of the cluster, the server binary or a module is below one of `tops`, which the unit can hide."""
     server = PurePosixPath(site.engine.server)
-    return any(f"{path}/".startswith(f"{top}/") for path in (*site.paths.all(), server) for top in tops)
+    modules = (module.path for module in site.spec.modules)
+    return any(f"{path}/".startswith(f"{top}/") for path in (*site.paths.all(), server, *modules) for top in tops)
 
 
 def _file(site: Site, path: str, template: str, values: dict[str, object], mode: str = "0644") -> File:

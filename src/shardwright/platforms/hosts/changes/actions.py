@@ -48,6 +48,11 @@ class CreateUser:
 
 
 @dataclass(frozen=True, slots=True)
+class TryModules:
+    """Load the modules into an empty server that ends at once."""
+
+
+@dataclass(frozen=True, slots=True)
 class StartInstances:
     """Start servers. With systemd and OpenRC, also start them at every boot."""
 
@@ -119,6 +124,7 @@ Action = (
     | MaskUnit
     | RemovePolicy
     | CreateUser
+    | TryModules
     | StartInstances
     | RestartInstances
     | RestoreIdentity

@@ -36,7 +36,9 @@ from shardwright.platforms.hosts.changes.actions import (
     RestartInstances,
     Seed,
     StartInstances,
+    TryModules,
 )
+from shardwright.platforms.hosts.changes.module_trial import trial_words
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
@@ -92,6 +94,8 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     if any(isinstance(c.action, FirewallChange) for c in changes):
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
+    if any(isinstance(c.action, TryModules) for c in changes):
+        library += [render("sh/as_user.sh.j2", {}), script_text("modules.sh")]
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
 
 
@@ -178,6 +182,8 @@ class _Writer:
                 return self._bundle(number)
             case Remove(words) | Seed(words) | FirewallChange(words):
                 return self._call("step", number, *words)
+            case TryModules():
+                return self._call("step", number, *trial_words(self.blueprint))
             case ReloadManager():
                 return self._call("step", number, "reload")
             case RestoreIdentity(instance, node_id):

@@ -38,6 +38,7 @@ from shardwright.platforms.hosts.changes.actions import (
     ReloadManager,
     RemovePolicy,
     StartInstances,
+    TryModules,
 )
 from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_restorable
 from shardwright.platforms.hosts.firewall import changes as firewall
@@ -115,6 +116,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *_mounts(blueprint, state),
         *_ownership(blueprint, state),
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
+        *_modules(blueprint, state, files),
         *_files(files, state),
         *_kernel(blueprint, state),
         *_services(blueprint, state, files),
@@ -208,6 +210,23 @@ def _ownership(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             yield Change(Stage.OWNERSHIP, f"set {wrong} of {directory.path}", directory)
 
 
+def _modules(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
+    """Try the modules before any file names them, and before servers start with another program or module."""
+    if not blueprint.modules or not blueprint.servers:
+        return
+    configs = {instance.config for instance in blueprint.servers}
+    rewritten = any(_path_of(change) in configs for change in _files(files, state))
+    stopped = any(not is_running(instance, state, blueprint.manager) for instance in blueprint.servers)
+    if rewritten or stopped or state.replaced_modules or awaits_program(blueprint, state):
+        yield module_trial(blueprint)
+
+
+def module_trial(blueprint: Blueprint) -> Change:
+    """The change that tries the modules. It needs the servers' user."""
+    paths = ", ".join(module.path for module in blueprint.modules)
+    return Change(Stage.OWNERSHIP, f"try to load {paths}", TryModules())
+
+
 def _wrong(wanted: Directory | File, now: PathState) -> str:
     """Which of mode, owner and group differ, as text."""
     wrong = ["mode"] if now.kind != "link" and int(now.mode or "0", 8) != int(wanted.mode, 8) else []
@@ -276,6 +295,7 @@ def _restarts(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, tup
     for instance in blueprint.instances:
         reasons = [instance.config] if config_changed(instance, blueprint, state) else []
         reasons += [_program(instance, blueprint, state)] if binary_changed(instance, blueprint, state) else []
+        reasons += [path for name, path in state.replaced_modules if name == instance.name]
         if reasons and is_running(instance, state, blueprint.manager):
             yield instance.name, tuple(reasons)
 

@@ -9,19 +9,29 @@ switched, and with the old value in the file they would come up empty.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
 from shardwright.platforms.hosts.changes import change_script
-from shardwright.platforms.hosts.changes.actions import RestartInstances
-from shardwright.platforms.hosts.changes.plan import Change, Stage, binary_changed, changes, config_changed
+from shardwright.platforms.hosts.changes.actions import ReloadManager, RestartInstances
+from shardwright.platforms.hosts.changes.module_trial import server_unit
+from shardwright.platforms.hosts.changes.plan import (
+    Change,
+    Stage,
+    binary_changed,
+    changes,
+    config_changed,
+    module_trial,
+)
 from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.server.config_lines import values_of
+from shardwright.server.modules import is_module_setting
 from shardwright.server.start_lines import start_lines
 
 SECONDS = RESTART_SECONDS + 60.0
@@ -44,7 +54,15 @@ def _start(instance: Instance, blueprint: Blueprint, state: HostState) -> StartS
         named=frozenset(dict(state.named).get(instance.name, ())),
         memory=state.available_kib * 1024,
         coming=state.engine,
+        reason="; ".join(_module_reasons(instance, content, state)),
     )
+
+
+def _module_reasons(instance: Instance, content: str, state: HostState) -> Iterator[str]:
+    """The reasons for a restart that the server itself can't tell."""
+    yield from (f"its module {path} was replaced" for name, path in state.replaced_modules if name == instance.name)
+    dropped = {*dict(state.directives).get(instance.name, ())} - values_of(content).keys()
+    yield from (f"{name} returns to its default" for name in sorted(dropped) if is_module_setting(name))
 
 
 def instances_at(blueprint: Blueprint, nodes: Collection[Seat]) -> tuple[Instance, ...]:
@@ -58,7 +76,19 @@ def restart_changes(blueprint: Blueprint, state: HostState, instances: Sequence[
     files = changes(blueprint, state, settled=True).of(Stage.FILES)
     ours = (change for change in files if isinstance(change.action, File) and change.action.path in configs)
     names = ", ".join(instance.name for instance in instances)
-    return *ours, Change(Stage.SERVICES, f"restart {names}", RestartInstances(tuple(instances)))
+    modules = _for_modules(blueprint, files) if any(one in blueprint.servers for one in instances) else ()
+    return *modules, *ours, Change(Stage.SERVICES, f"restart {names}", RestartInstances(tuple(instances)))
+
+
+def _for_modules(blueprint: Blueprint, files: Sequence[Change]) -> Iterator[Change]:
+    """Try the modules, and let the unit allow them: a run that only restarts servers has done neither."""
+    if not blueprint.modules:
+        return
+    yield module_trial(blueprint)
+    for change in files:
+        if change.action == server_unit(blueprint):
+            yield change
+            yield Change(Stage.SERVICES, "reload the units of systemd", ReloadManager())
 
 
 def restart_script(blueprint: Blueprint, state: HostState, found: Sequence[Change]) -> str:

@@ -30,6 +30,7 @@ from shardwright.platforms.hosts.state.data_directories import data_on_nfs, fore
 from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.platforms.hosts.state.host_warnings import host_warnings
 from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.state.refused_changes import product_switches
 from shardwright.ports import RequireLock, Shell
@@ -206,6 +207,8 @@ class HostAccess:
             self.look(inspection)
         else:
             self._keep(inspection, state)
+        for code, text in unloaded_modules(*inspection.blueprint_and_state):  # a new package may have brought them
+            inspection.warn(code, text)
         batch_limits.check_engine(inspection.spec, *inspection.blueprint_and_state, found)
 
     def _questions(self, host: HostSpec) -> str:

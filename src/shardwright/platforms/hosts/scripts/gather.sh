@@ -145,7 +145,23 @@ part_engine() {
   fi
 }
 
+one_loader() { # of an instance: the directives that it started with, and modules whose files are gone
+  pid=$(one_pidfile "$1")
+  [ -n "$pid" ] || return 0
+  pidfile=${1##*|}
+  if read_first "${pidfile%/*}/directives"; then say directives "${1%%|*}" "$first"; fi
+  for module in $SW_MODULES; do
+    ! grep -qsF " $(readlink -f "$module") (deleted)" "/proc/$pid/maps" || say module-replaced "${1%%|*}" "$module"
+  done
+}
+
+module_files() {
+  for module in $SW_MODULES "$SW_PACKAGED_MODULES"/*.so; do [ ! -f "$module" ] || say module "$module"; done
+  [ -z "$SW_MODULES" ] || each "$SW_INSTANCES" one_loader
+}
+
 part_paths() {
+  module_files
   IFS=$newline
   set -f
   # shellcheck disable=SC2086

@@ -22,6 +22,7 @@ from shardwright.platforms.hosts.changes.actions import (
     ReloadManager,
     RestartInstances,
     StartInstances,
+    TryModules,
 )
 from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
 from shardwright.platforms.hosts.firewall import drift as firewall
@@ -76,6 +77,8 @@ def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drif
             yield _drift("drift-mount", Truth.FILE, host, action.target, text, found)
         case FirewallChange():
             yield firewall.change_row(action, host)
+        case TryModules():
+            return
         case CreateUser():
             wanted = "a system user with its group"
             yield _drift("drift-user", Truth.FILE, host, f"user {action.name}", wanted, "absent")

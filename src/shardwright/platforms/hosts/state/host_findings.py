@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.platforms.hosts.state.host_warnings import clock_skew
+from shardwright.platforms.hosts.state.module_files import UNLOADED
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,8 @@ def host_findings(told: Iterable[HostSummary], left_out: LeftOut) -> Iterator[Fi
     """Findings for problems and warnings of hosts, for hosts that were left out, and for clocks that differ."""
     hosts = tuple(told)
     yield from (fault for host in hosts for fault in host.faults)
-    yield from (Finding(code, Severity.WARNING, names, text) for names, code, text in _notes(hosts))
+    for names, code, text in _notes(hosts):
+        yield Finding(code, Severity.INFO if code == UNLOADED else Severity.WARNING, names, text)
     if missed := ", ".join(host.name for host in hosts if not host.looked):
         text = f"left out of {left_out.of}, so files, services and kernel settings were not looked at: {missed}"
         if reason := next((host.unseen for host in hosts if host.unseen), ""):

@@ -11,6 +11,7 @@ from functools import cache
 from importlib.resources import files
 
 from shardwright.engines import Version, VersionRange
+from shardwright.engines.known_modules import IN_PACKAGES
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
 from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
@@ -76,6 +77,8 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_UNITS": " ".join(dict.fromkeys(units)),
         "SW_PORTS": " ".join(f"{port:04X}" for port in sorted(ports)),
         "SW_CA": first.ca,
+        "SW_MODULES": " ".join(module.path for module in first.modules),
+        "SW_PACKAGED_MODULES": IN_PACKAGES,
         "SW_KERNEL": _lines(k.path for b in blueprints for k in b.kernel),
         "SW_MOUNTS": _lines(m.target for m in first.mounts),
         "SW_DISKS": _lines([*data, *(parent(i.config) for i in every), parent(first.guard)]),

@@ -10,6 +10,7 @@ from shardwright.model.wording import count
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.model import DiskState, HostState
+from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 from shardwright.server.logins import masked
@@ -35,6 +36,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
     if not spec.setting("maxclients", "") and (short := file_limit_warning(spec, blueprint, state)):
         found.append(("open-files-low", short))
     found += _memory(spec, blueprint, state)
+    found += unloaded_modules(blueprint, state)
     if text := _outgoing(blueprint, state):
         found.append(("ports-outgoing", text))
     for text in _killed(blueprint, state):

@@ -167,6 +167,9 @@ class HostState:
         engine: first line of the server binary's ``--version``; empty if there is no such binary.
         server: path of that binary without symbolic links.
         bundle_current: target of the bundle's symbolic link; None if there is no link.
+        modules: the files of modules that exist: wanted ones, and those of Redis's packages.
+        replaced_modules: instance and path of each module whose file was replaced since the server loaded it.
+        directives: by instance with modules, the directives that its server started with.
         nodes: state of each server's `nodes.conf`, by client port.
         moved: by client port, where the mark of a data directory says that it is, and where it is now: directories
             of NFS servers as ``SERVER:/PATH``, or a local disk in words.
@@ -214,6 +217,9 @@ class HostState:
     engine: str = ""
     server: str = ""
     bundle_current: str | None = None
+    modules: tuple[str, ...] = ()
+    replaced_modules: tuple[tuple[str, str], ...] = ()
+    directives: tuple[tuple[str, tuple[str, ...]], ...] = ()
     user: bool = False
     user_comment: str = ""
     group: bool = False

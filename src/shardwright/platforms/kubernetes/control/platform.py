@@ -45,6 +45,7 @@ from shardwright.platforms.kubernetes.control.stale_containers import (
     stopped_sidecars,
 )
 from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
+from shardwright.platforms.kubernetes.control.try_modules import end_trial, try_modules
 from shardwright.platforms.kubernetes.control.unreached_data import data_not_reached, pods_with_data
 from shardwright.platforms.kubernetes.control.volumes import (
     adopting_pods,
@@ -70,6 +71,7 @@ from shardwright.platforms.kubernetes.manifests import (
     public_configuration,
     wanted_members,
 )
+from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
@@ -155,6 +157,7 @@ class KubernetesPlatform:
     _named: Collection[str] = ()
     _appendonly: str = ""
     _volumes: tuple[Finding, ...] = ()
+    _untried: tuple[Finding, ...] = ()
     _coming: dict[str, str] = field(default_factory=dict)
     _awaited: Sequence[str] = ()
     _refreshed: dict[str, str] = field(default_factory=dict)
@@ -236,7 +239,8 @@ class KubernetesPlatform:
         if not found:
             return ()
         wanted = self._manifests(wanted_members(self.spec))
-        return found if compare(self.api, (m for m in wanted if m.kind in _CONFIGURATION), self.allowed) else ()
+        kinds = (*_CONFIGURATION, "StatefulSet") if self.spec.modules else _CONFIGURATION  # see `module_pods`
+        return found if compare(self.api, (m for m in wanted if m.kind in kinds), self.allowed) else ()
 
     def seats(self) -> tuple[Seat, ...] | None:
         """See `Platform.seats`."""
@@ -276,6 +280,7 @@ class KubernetesPlatform:
         Raises:
             ShardwrightError: the API server rejects a request.
         """
+        end_trial(self.api, self.spec)
         for text in self.objects(with_data=with_data):
             kind, _, name = text.partition(" ")
             if self.api.delete(kind, name):
@@ -318,7 +323,8 @@ class KubernetesPlatform:
         """See `Platform.findings`."""
         growing = growing_volumes(read_claims(self.api, self.spec))
         unknown = (*unconfirmed_files(self._refreshed), *unchecked_nodes(self.spec), *self._policies.findings)
-        return (*self._failing(), *self.places.findings, *self._volumes, *growing, *unknown)
+        modules = (*self._untried, *unloaded_findings(self.spec, pods_of(self.spec).image))
+        return (*self._failing(), *self.places.findings, *self._volumes, *growing, *unknown, *modules)
 
     def unreached_data(self) -> PlanError | None:
         """See `Platform.unreached_data`."""
@@ -449,6 +455,7 @@ class KubernetesPlatform:
         self._brought = rollout.manifests
         self._written += fence(self.api, rollout.fenced)
         self._written += prepare_nodes()
+        self._untried = try_modules(self.api, self.clock, self.spec, rollout.changes, self.progress)
         self._written += label_unused(self.api, rollout.claims, self._pod_names, add=False)
         self.apply(rollout.changes)
         self._written += self._policies.delete_surplus(self.api)

@@ -1,0 +1,58 @@
+"""What the modules and search indexes of a backup ask of the servers that get it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from shardwright.backups.restore_target import RestoreTarget, unfit
+from shardwright.engines.known_modules import OLD_SEARCH
+from shardwright.errors import PlanError
+from shardwright.model.backup import BackupSet
+from shardwright.model.plan import Hazard
+from shardwright.model.server_modules import Module
+from shardwright.model.wording import count
+from shardwright.server.modules import removed_modules
+
+
+def unlisted_modules(backup: BackupSet, wanted: Sequence[Module]) -> str:
+    """Say which modules of the backup `cluster.yml` does not list; empty if it lists all."""
+    names = ", ".join(map(str, removed_modules(wanted, backup.modules)))
+    return f"{backup.name} was made with the module {names}, which cluster.yml does not list" if names else ""
+
+
+def module_obstacle(backup: BackupSet, wanted: Sequence[Module], shards: int) -> str:
+    """Say why servers of so many shards can't load the snapshots themselves; empty if no module is in the way."""
+    if shards != len(backup.shards) and backup.indexes:
+        return "search indexes do not move to other shards"
+    if shards != len(backup.shards) and _has_old_search(backup):
+        return "indexes of RediSearch 1 do not move to other shards"
+    return unlisted_modules(backup, wanted)
+
+
+def module_refusals(
+    backup: BackupSet, wanted: Sequence[Module], targets: Sequence[RestoreTarget]
+) -> Iterator[PlanError]:
+    """Yield a refusal for each running server that has not loaded a module of the backup that `cluster.yml` lists."""
+    needed = {*backup.modules} - {*removed_modules(wanted, backup.modules)}
+    for target in targets:
+        if lacking := sorted({module.name for module in needed} - target.modules):
+            text = f"{backup.name} was made with the module {', '.join(lacking)}; {target.name} has not loaded it"
+            yield unfit(text, "deploy the modules of cluster.yml first")
+
+
+def index_hazards(backup: BackupSet, targets: Sequence[RestoreTarget]) -> Iterator[Hazard]:
+    """Yield a hazard if a copy of the keys breaks search indexes, or leaves them out."""
+    target = min(targets, key=lambda target: target.indexes)
+    if target.sharded and len(backup.shards) == 1 and _has_old_search(backup):
+        text = f"{backup.name} was made with RediSearch 1: the keys of each index would be spread over the shards"
+        yield Hazard("loses-indexes", target.name, text)
+    if target.indexes < backup.indexes:
+        text = (
+            f"{backup.name} has {count(backup.indexes, 'search index', 'search indexes')}, and {target.name} has "
+            f"{target.indexes}: keys are copied without indexes, so searches miss them until you create these again"
+        )
+        yield Hazard("loses-indexes", target.name, text)
+
+
+def _has_old_search(backup: BackupSet) -> bool:
+    return any(module.name == OLD_SEARCH for module in backup.modules)

@@ -1,0 +1,136 @@
+"""Finds the keys and search indexes that need a module, and refuses to remove that module. Read-only.
+
+Servers do not say which module a type belongs to. So a key stops a removal unless a module that stays is known to have
+its type. The search visits every key, and runs only when a module is removed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from shardwright.engines.known_modules import BUILT_IN, SEARCH, types_of
+from shardwright.errors import ObservationError, PlanError
+from shardwright.model.plan import Phase, Restart, steps_of
+from shardwright.model.seat import Seat
+from shardwright.model.server_modules import ModuleState
+from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
+from shardwright.model.wording import count
+from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.settings.wanted import Wanted
+from shardwright.ports import Transport
+from shardwright.server.modules import MODULE_INFO, count_indexes, removed_modules
+from shardwright.server.replies import printable
+
+TIMEOUT = 30.0
+"""Seconds for one exchange."""
+SCANNED = 1_000
+"""Approximate number of keys that one call visits. Clients wait meanwhile."""
+_SCRIPT = """#!lua flags=no-writes,allow-cross-slot-keys,allow-stale
+redis.call('SELECT', ARGV[1])
+local cursor, keys = unpack(redis.call('SCAN', ARGV[2], 'COUNT', ARGV[3]))
+local wanted, named = ARGV[4] == 'only', {}
+for n = 5, #ARGV do named[ARGV[n]] = true end
+for _, key in ipairs(keys) do
+    local kind = redis.call('TYPE', key).ok
+    if #kind == 9 and (named[kind] or false) == wanted then return {cursor, key, kind} end
+end
+return {cursor}
+"""
+"""Returns the cursor, and the first key that fits. Only the types of modules have names of nine characters."""
+
+
+class ModuleKey(NamedTuple):
+    """A key with a type of a module, and the server that has it."""
+
+    seat: Seat
+    name: bytes
+    kind: str
+
+
+def refuse_module_removal(wanted: Wanted, views: Mapping[Seat, ObservedServer], transport: Transport) -> None:
+    """Refuse to take a module from these servers while they have data that needs it.
+
+    Raises:
+        PlanError: ``module-in-use``.
+        ObservationError: ``command-unanswered``.
+    """
+    losing = {seat: view for seat, view in views.items() if removed_modules(wanted.modules, view.modules)}
+    if not losing:
+        return
+    loaded = {module for view in losing.values() for module in view.modules or ()}
+    removed = sorted(removed_modules(wanted.modules, loaded), key=str)
+    if any(module.name == SEARCH for module in removed):
+        for seat, indexes in read_indexes(losing, transport).items():
+            if indexes:
+                found = f"{seat} has {count(indexes, 'search index', 'search indexes')}"
+                raise _in_use(removed, found, "drop them first: FT._LIST, FT.DROPINDEX")
+    staying = loaded - {*removed}
+    safe = {kind for module in wanted.modules for kind in module.types}
+    safe |= {kind for module in staying for kind in types_of(module.name)}
+    safe -= {kind for module in removed for kind in types_of(module.name)}
+    if key := find_key(losing, safe | BUILT_IN, transport, only=False):
+        way = f"delete such keys first; to list them: SCAN 0 TYPE {key.kind}"
+        if staying:
+            way += f". If a module that stays has this type, add  types: [{key.kind}]  to it"
+        raise _in_use(removed, f"{key.seat} has the key {key.name[:100]!r} of type {key.kind}", way)
+
+
+def refuse_restart_without_modules(
+    wanted: Wanted, phases: Iterable[Phase], views: Mapping[Seat, ObservedServer], transport: Transport
+) -> None:
+    """Like `refuse_module_removal`, for the servers that these phases restart."""
+    restarted = {step.node for step in steps_of(phases) if isinstance(step, Restart)}
+    refuse_module_removal(wanted, {seat: view for seat, view in views.items() if seat in restarted}, transport)
+
+
+def _in_use(removed: Iterable[ModuleState], found: str, way: str) -> PlanError:
+    text = f"cluster.yml does not list the module {', '.join(map(str, removed))}, but {found}"
+    hint = f"list it under modules, with its name if its path has changed; or {way}"
+    return PlanError("module-in-use", f"{text}; a server can't load its data without the module", hint=hint)
+
+
+def read_indexes(seats: Iterable[Seat], transport: Transport) -> dict[Seat, int]:
+    """The number of search indexes on each server.
+
+    Raises:
+        ObservationError: ``command-unanswered``.
+    """
+    answers = transport.ask(dict.fromkeys(seats, (MODULE_INFO,)), timeout=TIMEOUT)
+    return {seat: count_indexes(_last_reply(seat, answer)) for seat, answer in answers.items()}
+
+
+def find_key(
+    views: Mapping[Seat, ObservedServer], kinds: Collection[str], transport: Transport, *, only: bool
+) -> ModuleKey | None:
+    """Search all databases of these servers for a module's key whose type is among `kinds` (`only`), or is not.
+
+    Raises:
+        ObservationError: ``command-unanswered``.
+    """
+    choice = ("only" if only else "except", *sorted(kinds))
+    for database in sorted({number for view in views.values() for number in view.load.databases}):
+        cursors = {seat: b"0" for seat, view in views.items() if database in view.load.databases}
+        while cursors:
+            batches = {seat: _scan(database, cursor, choice) for seat, cursor in cursors.items()}
+            cursors = {}
+            for seat, answer in transport.ask(batches, timeout=TIMEOUT).items():
+                match _last_reply(seat, answer):
+                    case [_, bytes(key), bytes(kind)]:
+                        return ModuleKey(seat, key, printable(kind.decode("utf-8", "replace")))
+                    case [bytes(cursor)] if cursor != b"0":
+                        cursors[seat] = cursor
+    return None
+
+
+def _scan(database: int, cursor: bytes, choice: Iterable[str]) -> tuple[Command, ...]:
+    """In a cluster, a replica shows its keys only after READONLY. Other servers reject that command."""
+    return ("READONLY",), ("EVAL_RO", _SCRIPT, 0, database, cursor, SCANNED, *choice)
+
+
+def _last_reply(seat: Seat, answer: Answer) -> Reply:
+    reply = ReplyError(answer.detail) if isinstance(answer, Silence) else answer[-1]
+    if isinstance(reply, ReplyError):
+        text = f"{seat}, asked for the data of its modules: {printable(reply.message)}"
+        raise ObservationError("command-unanswered", text, hint="fix what the server reports, and run again")
+    return reply

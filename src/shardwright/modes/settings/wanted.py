@@ -1,0 +1,34 @@
+"""`Wanted`: the part of a topology that both modes have."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Protocol
+
+from shardwright.model.seat import Seat
+from shardwright.model.server_modules import Module
+from shardwright.model.servers import Servers
+
+
+class Wanted(Servers, Protocol):
+    """What the servers should run. The topology of each mode has these properties."""
+
+    @property
+    def name(self) -> str:
+        """The name of the deployment."""
+
+    @property
+    def product(self) -> str:
+        """``redis`` or ``valkey``."""
+
+    @property
+    def versions(self) -> str:
+        """The version range, as text."""
+
+    @property
+    def left_out(self) -> Collection[Seat]:
+        """Servers whose files this run does not write."""
+
+    @property
+    def modules(self) -> tuple[Module, ...]:
+        """The modules of every server."""

@@ -1,0 +1,97 @@
+"""Reads what a server says about its modules, and compares them with those of `cluster.yml`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from shardwright.engines import quote, tables
+from shardwright.engines.known_modules import BUILT_IN, own_names
+from shardwright.model.server_modules import Module, ModuleState
+from shardwright.model.wire import Command, Reply
+from shardwright.server.replies import number, parse_fields, printable
+
+LIST_MODULES: Command = ("MODULE", "LIST")
+MODULE_INFO: Command = ("INFO", "modules")
+
+
+def read_modules(reply: Reply) -> tuple[ModuleState, ...] | None:
+    """Parse the reply to `LIST_MODULES`, without the modules that are built in; None if the server refused it."""
+    if not isinstance(reply, list):
+        return None
+    modules = (_module(row) for row in reply if isinstance(row, list))
+    return tuple(sorted((module for module in modules if module.name not in BUILT_IN), key=str))
+
+
+def _module(row: list[Reply]) -> ModuleState:
+    fields = dict(zip(map(_text, row[::2]), row[1::2], strict=False))
+    version, arguments = fields.get("ver"), fields.get("args")
+    return ModuleState(
+        name=printable(_text(fields.get("name"))),
+        version=version if isinstance(version, int) else 0,
+        path=printable(_text(fields.get("path")), 4096),
+        arguments=tuple(map(_text, arguments)) if isinstance(arguments, list) else (),
+    )
+
+
+def _text(reply: Reply | None) -> str:
+    return reply.decode("utf-8", "replace") if isinstance(reply, bytes) else ""
+
+
+def count_indexes(reply: Reply) -> int:
+    """The number of search indexes, from the reply to `MODULE_INFO`. RediSearch 1 reports none: its indexes are keys."""
+    return number(parse_fields(_text(reply)), "search_number_of_indexes")
+
+
+def load_lines(modules: Iterable[Module]) -> Iterator[str]:
+    """The `loadmodule` lines of a configuration."""
+    for module in modules:
+        yield " ".join(("loadmodule", *map(quote, (module.path, *module.arguments))))
+
+
+def module_lines(modules: Sequence[Module]) -> tuple[str, ...]:
+    """The lines that load these modules, and those of their settings."""
+    settings = (f"{name} {quote(value)}" for module in modules for name, value in module.settings)
+    return (*load_lines(modules), *settings)
+
+
+def is_module_setting(name: str) -> bool:
+    """Whether a directive is none of the engines' own."""
+    return not any(table.get(name) for product in ("redis", "valkey") for table in tables(product))
+
+
+def as_entries(lists: Iterable[Sequence[ModuleState] | None]) -> tuple[Module, ...]:
+    """The entries of `cluster.yml` for the modules that these servers have loaded, each once."""
+    loaded = {module.name: module for modules in lists for module in modules or ()}
+    return tuple(Module(one.path, arguments=one.arguments) for one in loaded.values() if one.path.startswith("/"))
+
+
+def entry_of(loaded: ModuleState, wanted: Iterable[Module]) -> Module | None:
+    """The entry of `cluster.yml` that stands for a loaded module: it has the same path or name."""
+    return next((one for one in wanted if one.path == loaded.path or loaded.name in own_names(one.name)), None)
+
+
+def missing_modules(wanted: Sequence[Module], loaded: Iterable[ModuleState]) -> tuple[Module, ...]:
+    """The wanted modules that a server has not loaded, from any file."""
+    found = {entry_of(module, wanted) for module in loaded}
+    return tuple(module for module in wanted if module not in found)
+
+
+def removed_modules(wanted: Sequence[Module], loaded: Iterable[ModuleState] | None) -> tuple[ModuleState, ...]:
+    """The loaded modules that a server would not have after a restart."""
+    return tuple(module for module in loaded or () if entry_of(module, wanted) is None)
+
+
+def module_differences(wanted: Sequence[Module], loaded: Sequence[ModuleState] | None) -> Iterator[str]:
+    """What a restart would change about a server's modules, in words. Nothing if its modules are unknown."""
+    if loaded is None:
+        return
+    for absent in missing_modules(wanted, loaded):
+        yield f"it has not loaded {absent.path}"
+    for module in loaded:
+        entry = entry_of(module, wanted)
+        if entry is None:
+            yield f"it has the module {module}, which cluster.yml does not list"
+        elif entry.path != module.path:
+            yield f"it has the module {module}, wanted {entry.path}"
+        elif entry.arguments != module.arguments:
+            yield f"it has the module {module.name} with other arguments"

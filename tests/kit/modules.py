@@ -1,0 +1,46 @@
+"""Modules for real servers: `tally.c`, built here, and Debian's RediSearch."""
+
+from __future__ import annotations
+
+import fcntl
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+import redis
+from tests.kit.releases import CACHE
+
+SOURCE = Path(__file__).with_name("tally.c")
+
+
+def build_module(file: Path, name: str = "tally", *, version: int = 1, indexes: bool = False) -> Path:
+    """Build the module as `file`, which it replaces at once. The type of its keys is its name, filled up with ``-``."""
+    compiler = shutil.which("cc") or pytest.skip("no C compiler: install gcc")
+    values = {"NAME": f'"{name}"', "TYPE": f'"{name:-<9}"', "VERSION": version, "INDEXES": int(indexes)}
+    options = ["-shared", "-fPIC", "-ffreestanding", "-nostdlib", "-fno-stack-protector"]
+    options += [f"-D{macro}={value}" for macro, value in values.items()]
+    file.parent.mkdir(parents=True, exist_ok=True)
+    subprocess.run([compiler, *options, "-o", f"{file}.new", SOURCE], check=True, timeout=120)
+    return Path(f"{file}.new").replace(file)
+
+
+def redisearch() -> Path:
+    """The module of Debian's package redis-redisearch. It is only unpacked: installing it would start a server."""
+    place = CACHE / "redisearch"
+    place.mkdir(parents=True, exist_ok=True)
+    file = place / "usr/lib/redis/modules/redisearch.so"
+    with (place / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not file.exists():
+            script = "apt-get download redis-redisearch && dpkg-deb -x redis-redisearch_*.deb ."
+            done = subprocess.run(["sh", "-c", script], cwd=place, capture_output=True, text=True, timeout=300)
+            if done.returncode:
+                pytest.skip(f"Debian's redis-redisearch could not be downloaded: {done.stderr[-200:]}")
+    return file
+
+
+def loaded_modules(server: redis.Redis) -> dict[str, int]:
+    """The versions of a server's modules by name, without those that are built in."""
+    listed = {module["name"]: module["ver"] for module in server.info("modules").get("modules", ())}
+    return {name: version for name, version in listed.items() if name not in ("lua", "vectorset")}
