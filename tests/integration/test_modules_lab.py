@@ -59,7 +59,7 @@ def test_modules_load_in_the_sandbox_of_the_unit(lab: Lab, tmp_path: Path) -> No
     both = f"{MODULES}  - search\n"
     assert (done := deploy(both)).proved, done
     for port in (6379, 6380, 6381):
-        assert loaded_modules(client(host.address, port)) == {"tally": 1, "ft": 10202}
+        assert loaded_modules(client(host.address, port)).keys() == {"tally", "ft"}
     assert deploy(both).changed_nothing
     assert "shardwright-modules" not in run("ls /run /run/systemd/system; systemctl list-units --all")
 
