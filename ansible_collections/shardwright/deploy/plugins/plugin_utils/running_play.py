@@ -36,6 +36,14 @@ def plain(value):
     )
 
 
+def _understand_sudo_rs(become):
+    """Teach this become plugin the messages of sudo-rs, which prints a prompt as ``[sudo: PROMPT] Password:``."""
+    is_prompt = become.check_password_prompt
+    become.check_password_prompt = lambda output: is_prompt(output) or is_prompt(output.replace(b"[sudo: ", b""))
+    become.fail = (*become.fail, "Authentication failed, try again.")
+    become.missing = (*become.missing, "interactive authentication is required")
+
+
 class PlayVariables:
     """`Variables` from those of one host. A lookup has no more than that; it sees other hosts through `hostvars`."""
 
@@ -235,6 +243,8 @@ class RunningPlay(PlayVariables):
         connection = _Connector(task, context, plugins).connect(variables, templar)
         if connection.transport == "local":
             connection.set_option("pipelining", True)  # else a become password takes the place of our stdin
+        if connection.become and connection.become.name == "sudo":
+            _understand_sudo_rs(connection.become)
         return type(self._action)(task, connection, context, self._loader, templar, plugins)
 
     def _task_for(self, templar):
