@@ -61,6 +61,7 @@ class Site:
         paths: the paths of the cluster.
         user: the user that runs the servers; empty if nothing needs root.
         sentinels: all Sentinels of the deployment, as ``address:port``.
+        selinux: whether the host has SELinux.
     """
 
     spec: ClusterSpec
@@ -69,6 +70,7 @@ class Site:
     paths: HostPaths
     user: str
     sentinels: tuple[str, ...] = ()
+    selinux: bool = False
 
     @property
     def manager(self) -> ServiceManager:
@@ -97,6 +99,8 @@ def blueprint(
     host: str,
     engine: EngineInstall,
     certificates: Certificates | None = None,
+    *,
+    selinux: bool = False,
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
 
@@ -106,13 +110,14 @@ def blueprint(
         host: name of one of the spec's hosts.
         engine: the result of `engine_install` for `spec`.
         certificates: for TLS; None without it.
+        selinux: whether the host has SELinux. That changes the text of some files, but no path.
 
     Raises:
         ValueError: the host is not in the spec, or the service manager is `AUTO`.
         SpecError: a value contains a line break (``value-has-newline``), or ``user-needed``.
     """
     endpoints = endpoints_of(spec)
-    site = replace(_site(spec, host, engine), sentinels=_sentinels(endpoints, processes))
+    site = replace(_site(spec, host, engine), sentinels=_sentinels(endpoints, processes), selinux=selinux)
     kernel = _kernel(spec) if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}

@@ -41,20 +41,23 @@ class HostBlueprints:
         self._spec = spec
         self._processes = processes
         self._certificates = certificates
-        self._made: dict[str, dict[ServiceManager, Blueprint]] = {}
+        self._made: dict[tuple[str, bool], dict[ServiceManager, Blueprint]] = {}
 
-    def of(self, host: HostSpec) -> dict[ServiceManager, Blueprint]:
+    def of(self, host: HostSpec, *, selinux: bool = False) -> dict[ServiceManager, Blueprint]:
         """The blueprints of a host, by service manager."""
-        if host.name not in self._made:
-            self._made[host.name] = {
-                spec.service_manager: blueprint(spec, self._processes, host.name, engine, self._certificates)
+        key = host.name, selinux
+        if key not in self._made:
+            self._made[key] = {
+                spec.service_manager: blueprint(
+                    spec, self._processes, host.name, engine, self._certificates, selinux=selinux
+                )
                 for spec, engine in self._decided
             }
-        return self._made[host.name]
+        return self._made[key]
 
     def fitting(self, host: HostSpec, state: HostState) -> Blueprint:
-        """The blueprint for the service manager that the host has."""
-        candidates = self.of(host)
+        """The blueprint for the service manager that the host has, and for SELinux if it has that."""
+        candidates = self.of(host, selinux=bool(state.selinux))
         return candidates.get(state.manager) or next(iter(candidates.values()))
 
     def configurations(self) -> dict[Seat, dict[str, str]]:

@@ -190,6 +190,7 @@ def _common(site: Site) -> dict[str, object]:
         "user": site.user,
         "nofile": max(_FILES_FLOOR, clients + _FILES_SPARE),
         "notify": site.notify,
+        "selinux": site.selinux,
         "tls": spec.tls is not None,
         "tls_client": "",
         "dns_certificates": spec.allows_dns_certificates,

@@ -88,6 +88,13 @@ class AcceptMove:
 
 
 @dataclass(frozen=True, slots=True)
+class Relabel:
+    """Give files and directories the SELinux labels that the host's policy names for their paths."""
+
+    paths: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class ReloadManager:
     """Let systemd read its unit files again."""
 
@@ -132,6 +139,7 @@ Action = (
     | EnableInstances
     | MarkInstances
     | AcceptMove
+    | Relabel
     | ReloadManager
     | Remove
     | Seed

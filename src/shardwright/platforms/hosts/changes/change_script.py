@@ -10,7 +10,7 @@ import base64
 import re
 import shlex
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
@@ -30,6 +30,7 @@ from shardwright.platforms.hosts.changes.actions import (
     InstallPackages,
     MarkInstances,
     MaskUnit,
+    Relabel,
     ReloadManager,
     Remove,
     RemovePolicy,
@@ -49,7 +50,7 @@ from shardwright.platforms.hosts.state.parse import parse
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
-_LIBRARY = ("reason.sh", "services.sh", "apply.sh", "versions.sh", "packages.sh")
+_LIBRARY = ("reason.sh", "services.sh", "selinux.sh", "apply.sh", "versions.sh", "packages.sh")
 _STATE = "state"
 _END = "SHARDWRIGHT_END_OF_CONTENT"
 _CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)
@@ -115,6 +116,7 @@ def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, error
     done: list[Change] = []
     warnings: list[tuple[str, str]] = []
     failure: Failure | None = None
+    denials: dict[str, str] = {}
     rows = list(lines)
     at = rows.index(_STATE) if _STATE in rows else len(rows)
     for row in rows[:at]:
@@ -123,15 +125,26 @@ def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, error
         change = changes[int(number)] if number.isdigit() and int(number) < len(changes) else None
         if kind == "did" and change is not None:
             done.append(change)
+        elif kind == "denied":
+            denials[number] = words
         elif kind == "warn":
-            coded = explain_failure(words, change)
+            coded = _with_denials(explain_failure(words, change), denials.pop(number, ""))
             warnings.append((coded.code, f"{coded.seen}; {coded.hint}"))
         elif kind == "fail":
-            failure = explain_failure(words, change)
+            failure = _with_denials(explain_failure(words, change), denials.pop(number, ""))
     if at == len(rows) and failure is None:
         words = " ".join(errors)[-300:] or "it ended without a message" + ("" if ok else ", but failed")
         failure = explain_failure(words, None)
     return BatchResult(tuple(done), tuple(warnings), failure, parse(rows[at + 1 :]) if at < len(rows) else None)
+
+
+def _with_denials(failure: Failure, denials: str) -> Failure:
+    """The failure with what SELinux denied during the change. That may be about another program, so the code stays."""
+    if not denials:
+        return failure
+    advice = "if the denial is the cause, audit2why on the host says which rule or label is missing"
+    seen = f"{failure.seen}; meanwhile SELinux logged: {denials}"
+    return replace(failure, seen=seen, hint="; ".join(filter(None, (failure.hint, advice))))
 
 
 def explain_failure(words: str, change: Change | None) -> Failure:
@@ -184,6 +197,8 @@ class _Writer:
                 return self._call("step", number, *words)
             case TryModules():
                 return self._call("step", number, *trial_words(self.blueprint))
+            case Relabel(paths):
+                return self._call("try", number, "relabel", *paths)
             case ReloadManager():
                 return self._call("step", number, "reload")
             case RestoreIdentity(instance, node_id):
@@ -229,7 +244,7 @@ class _Writer:
         assert isinstance(source, BundleSource)
         encoded = base64.encodebytes(source.install_script.encode()).decode()
         unpack = 'sed \'1,/^#payload$/d; /^#end of payload$/,$d\' "$work/script" | base64 -d >"$work/bundle"'
-        install = self._call("step", number, "sh", "{work}/install").replace("'{work}/install'", '"$work/install"')
+        install = self._call("step", number, "labeled", source.target, "sh") + ' "$work/install"'
         arguments = " ".join(map(shlex.quote, (source.sha256, source.target, source.current)))
         return (
             f'{unpack}\nbase64 -d >"$work/install" <<\'{_END}\'\n{encoded}{_END}\n{install} "$work/bundle" {arguments}'

@@ -35,6 +35,7 @@ from shardwright.platforms.hosts.changes.actions import (
     InstallPackages,
     MarkInstances,
     MaskUnit,
+    Relabel,
     ReloadManager,
     RemovePolicy,
     StartInstances,
@@ -118,6 +119,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
         *_files(files, state),
+        *_labels(state),
         *_kernel(blueprint, state),
         *_services(blueprint, state, files),
         *(Change(Stage.SERVICES, text, action) for text, action in sidecar_services(blueprint, state)),
@@ -242,6 +244,12 @@ def _files(files: tuple[File, ...], state: HostState) -> Iterator[Change]:
             yield Change(Stage.FILES, f"{'write' if now.kind == 'absent' else 'rewrite'} {file.path}", file)
         elif wrong := _wrong(file, now):
             yield Change(Stage.FILES, f"set {wrong} of {file.path}", file)
+
+
+def _labels(state: HostState) -> Iterator[Change]:
+    if paths := tuple(path for path, _, _ in state.mislabeled):
+        more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
+        yield Change(Stage.FILES, f"restore the SELinux label of {paths[0]}{more}", Relabel(paths))
 
 
 def _kernel(blueprint: Blueprint, state: HostState) -> Iterator[Change]:

@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2034
-# Functions that change a host. `change_script` puts services.sh before this text, and the calls of the functions after it.
+# Functions that change a host. `change_script` puts services.sh and selinux.sh before this text, and the calls of the functions after it.
 # Runs in dash and busybox. If a function knows more than the command that failed, it prints to stderr:
 # `[code] what it found; hint: what to do`.
+# All scripts call `sync -d`: without an option, the sync of Rust coreutils ignores its files and waits for all disks.
 
 set -u
 work=$1
@@ -9,13 +10,20 @@ umask 022
 
 line() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:+$(printf %s "$3" | tr '\n\t' '  ')}"; }
 
+failed() { # <fail or warn> <words>
+  denied=$(denials)
+  [ -z "$denied" ] || line denied "$number" "$denied"
+  line "$1" "$number" "$2"
+}
+
 step() { # <number> <function> <argument>...: the first failure ends the batch
   number=$1
   shift
+  watch_denials
   if words=$("$@" 2>&1); then
     line did "$number" "$words"
   else
-    line fail "$number" "$(printf %s "$words" | tail -n 4)"
+    failed fail "$(printf %s "$words" | tail -n 4)"
     exit 1
   fi
 }
@@ -23,7 +31,8 @@ step() { # <number> <function> <argument>...: the first failure ends the batch
 try() { # <number> <function> <argument>...: a failure is a warning
   number=$1
   shift
-  if words=$("$@" 2>&1); then line did "$number" "$words"; else line warn "$number" "$words"; fi
+  watch_denials
+  if words=$("$@" 2>&1); then line did "$number" "$words"; else failed warn "$words"; fi
 }
 
 own() { # <path> <owner> <group>
@@ -36,8 +45,9 @@ put() { # <path> <owner> <group> <mode>, base64 on stdin: whole or not at all
   [ ! -d "$1" ] || refuse path-in-the-way "$1 is a directory, wanted a file" "move it away"
   for fresh in "$folder"/.shardwright.*; do [ ! -e "$fresh" ] || rm -f "$fresh" 2>/dev/null; done
   fresh=$(mktemp "$folder/.shardwright.XXXXXX") || return 1
-  if base64 -d >"$fresh" && own "$fresh" "$2" "$3" && chmod "$4" "$fresh" && sync "$fresh" && mv -f "$fresh" "$1"; then
-    sync "$folder"
+  if base64 -d >"$fresh" && own "$fresh" "$2" "$3" && chmod "$4" "$fresh" && sync -d "$fresh" && mv -f "$fresh" "$1"; then
+    label "$1"
+    sync -d "$folder"
   else
     rm -f "$fresh"
     return 1
@@ -53,7 +63,7 @@ folder() { # <path> <owner> <group> <mode>
     [ ! -e "$1" ] || refuse path-in-the-way "$1 exists, but is not a directory" "move it away"
     mkdir -p "$1" || return 1
   fi
-  own "$1" "$2" "$3" && chmod "$4" "$1"
+  own "$1" "$2" "$3" && chmod "$4" "$1" && label "$1"
 }
 
 nfs_of() { # <path>: what is mounted there, as SERVER:/PATH; fails if it is not NFS
@@ -104,7 +114,8 @@ attach() { # <source> <target> <type> <options>
   {
     awk -v t="$2" '/^#/ || $2 != t' /etc/fstab 2>/dev/null
     printf '%s %s %s %s 0 0\n' "$1" "$2" "$3" "$4"
-  } >"$fresh" && chmod 644 "$fresh" && sync "$fresh" && mv -f "$fresh" /etc/fstab || return 1
+  } >"$fresh" && chmod 644 "$fresh" && sync -d "$fresh" && mv -f "$fresh" /etc/fstab || return 1
+  label /etc/fstab
   if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi # it makes a mount unit of each line
   device=$(awk -v t="$2" '$2 == t { d = $1 } END { print d }' /proc/self/mounts)
   case $3-$device in

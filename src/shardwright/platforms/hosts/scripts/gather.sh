@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # versions.sh stands before it
+# shellcheck shell=sh disable=SC2154 # versions.sh and selinux.sh stand before it
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
@@ -444,7 +444,10 @@ one_disk() { # of the nearest directory that exists, for the path may not be the
   df -Pk "${place:-/}"
 }
 
+one_program() { [ ! -f "$1" ] || [ -x "$1" ] || say not-executable "$1"; }
+
 part_disks() {
+  each "$SW_PROGRAMS" one_program
   each "$SW_DISKS" one_disk | awk '
     /^path\t/ { path = substr($0, 6); row = 0; next }
     ++row == 2 {
@@ -497,7 +500,7 @@ main() { # <part>...
 }
 
 case $1 in
-  main) main base engine user paths instances trust nodes services kernel mounts disks listeners processes ;;
+  main) main base engine user paths instances trust nodes services kernel mounts disks selinux listeners processes ;;
   together)
     shift
     together "$@"

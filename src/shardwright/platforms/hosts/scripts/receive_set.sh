@@ -54,9 +54,9 @@ into_directory() { # as its owner: on NFS, root may be nobody
   if [ "$(id -u)" = 0 ] && [ "$owner" != root ]; then exec su -s /bin/sh -c "$SELF" "$owner"; fi
   cd "$SW_DIRECTORY"
   receive "$SW_DIRECTORY" $((SW_KIB + SW_KIB / 10))
-  sync "$set"/* "$set"
+  sync -d "$set"/* "$set"
   mv -T "$set" "$SW_NAME"
-  sync .
+  sync -d .
   [ -z "$SW_KEEP" ] || delete_old_sets
 }
 

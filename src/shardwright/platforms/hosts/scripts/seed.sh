@@ -18,13 +18,13 @@ seed_require() {
 
 seed_mark() {
   grep -q '^requirepass restoring-' "$2" || refuse restore-failed "$2 lets clients in" "run the same command again"
-  as_user sh -c 'umask 077; rm -rf "$1" && mkdir "$1" && sync "${1%/*}"' sh "$1/$seed" && : >"${2%.conf}.seed" && sync "${2%/*}"
+  as_user sh -c 'umask 077; rm -rf "$1" && mkdir "$1" && sync -d "${1%/*}"' sh "$1/$seed" && : >"${2%.conf}.seed" && sync -d "${2%/*}"
 }
 
 seed_receive() { as_user sh -c 'umask 077; cat >"$1"' sh "$1/$seed/snapshot"; }
 
 seed_check() { # ... <sha256>
-  found=$(as_user sh -c 'sync "$1" && sha256sum <"$1"' sh "$1/$seed/snapshot") || return 1
+  found=$(as_user sh -c 'sync -d "$1" && sha256sum <"$1"' sh "$1/$seed/snapshot") || return 1
   [ "${found%% *}" = "$3" ] || refuse restore-failed "the snapshot in $1 has the checksum ${found%% *}, wanted $3" \
     "check the disk of this host, then run the same command again"
 }
@@ -40,14 +40,14 @@ seed_place() {
   seed_require "$@"
   if grep -q '^appendonly yes' "$2"; then
     as_user sh -c 'umask 077; cd "$1/$2" && mkdir new && mv snapshot "new/$3.1.base.rdb" &&
-      echo "file $3.1.base.rdb seq 1 type b" >"new/$3.manifest" && sync "new/$3.manifest" new &&
-      mv new "$1/appendonlydir" && sync "$1"' sh "$1" "$seed" appendonly.aof
+      echo "file $3.1.base.rdb seq 1 type b" >"new/$3.manifest" && sync -d "new/$3.manifest" new &&
+      mv new "$1/appendonlydir" && sync -d "$1"' sh "$1" "$seed" appendonly.aof
   else
-    as_user sh -c 'mv "$1/$2/snapshot" "$1/dump.rdb" && sync "$1"' sh "$1" "$seed"
+    as_user sh -c 'mv "$1/$2/snapshot" "$1/dump.rdb" && sync -d "$1"' sh "$1" "$seed"
   fi
 }
 
 seed_unmark() { # ... [file]: a snapshot that the server would never replace, but load at each start
   if [ "${3-}" ] && seed_marked "$@"; then as_user rm -f "$1/$3" || return 1; fi
-  rm -f "${2%.conf}.seed" && sync "${2%/*}" && as_user rm -rf "$1/$seed"
+  rm -f "${2%.conf}.seed" && sync -d "${2%/*}" && as_user rm -rf "$1/$seed"
 }

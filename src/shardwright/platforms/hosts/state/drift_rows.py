@@ -19,6 +19,7 @@ from shardwright.platforms.hosts.changes.actions import (
     InstallBundle,
     InstallPackages,
     MaskUnit,
+    Relabel,
     ReloadManager,
     RestartInstances,
     StartInstances,
@@ -64,6 +65,9 @@ def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drif
         case Directory():
             found = _found(action, state.path(action.path))
             yield _drift("drift-file", Truth.FILE, host, action.path, _mode(action), found)
+        case Relabel():
+            for path, found, wanted in state.mislabeled:
+                yield _drift("drift-file", Truth.FILE, host, path, f"label {wanted}", f"label {found}")
         case KernelSetting():
             now = dict(state.kernel)[action.path].value
             yield _drift("drift-kernel", Truth.KERNEL, host, action.name, action.value, now)

@@ -35,7 +35,7 @@ def look_script(blueprints: Iterable[Blueprint], *, foresee: bool = False) -> st
     blueprints = tuple(blueprints)
     asked = _questions(blueprints) | {"SW_FORESEE": "yes" if foresee else ""}
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
-    gather = shlex.quote("".join(map(script_text, ("reason.sh", "versions.sh", "gather.sh"))))
+    gather = shlex.quote("".join(map(script_text, ("reason.sh", "versions.sh", "selinux.sh", "gather.sh"))))
     return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
 
 
@@ -58,8 +58,8 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     units = [u for u in first.engine.masked_units if u.endswith(".service")] + [i.service for i in every]
     ports = {port for i in every for port in i.ports} | {REDIS_DEFAULT_PORT}
     data = [disk_place(first, i) for i in every]
-    places = [d.path for b in blueprints for d in b.directories] + [f.path for b in blueprints for f in b.files]
-    places += [*first.programs, first.certificate, *([OPENSSL] if first.encrypted else [])]
+    ours = [d.path for b in blueprints for d in b.directories] + [f.path for b in blueprints for f in b.files]
+    places = [*ours, *first.programs, first.certificate, *([OPENSSL] if first.encrypted else [])]
     places += Names.of(first).paths
     return {
         "SW_CLUSTER": first.cluster,
@@ -71,6 +71,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_BUNDLE_CURRENT": source.current if isinstance(source, BundleSource) else "",
         "SW_USER": next((b.user.name for b in blueprints if b.user), ""),
         "SW_PATHS": _lines(places),
+        "SW_LABELED": _lines(ours),
         "SW_INSTANCES": _lines(map(_instance, every)),
         "SW_GUARD": first.guard,
         "SW_NODES": " ".join(str(i.endpoint.port) for i in first.instances),
@@ -81,7 +82,8 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_PACKAGED_MODULES": IN_PACKAGES,
         "SW_KERNEL": _lines(k.path for b in blueprints for k in b.kernel),
         "SW_MOUNTS": _lines(m.target for m in first.mounts),
-        "SW_DISKS": _lines([*data, *(parent(i.config) for i in every), parent(first.guard)]),
+        "SW_DISKS": _lines([*data, *(parent(i.config) for i in every), *program_directories(first)]),
+        "SW_PROGRAMS": _lines(first.programs),
     }
 
 
@@ -106,6 +108,13 @@ def disk_place(blueprint: Blueprint, instance: Instance) -> str:
     This is the parent directory, which all instances share, unless the data directory itself is a mount.
     """
     return instance.data if instance.data in {m.target for m in blueprint.mounts} else parent(instance.data)
+
+
+def program_directories(blueprint: Blueprint) -> tuple[str, ...]:
+    """The directories into which a deploy writes programs: that of the guard, and that of a bundle."""
+    source = blueprint.engine.source
+    bundles = (parent(source.target),) if isinstance(source, BundleSource) else ()
+    return parent(blueprint.guard), *bundles
 
 
 def parent(path: str) -> str:

@@ -35,6 +35,8 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
         found.append(("look-incomplete", f"could not see: {', '.join(state.silent)}"))
     if not spec.setting("maxclients", "") and (short := file_limit_warning(spec, blueprint, state)):
         found.append(("open-files-low", short))
+    if state.no_restorecon:
+        found.append(("selinux-label", "SELinux is on, and restorecon is missing: install policycoreutils there"))
     found += _memory(spec, blueprint, state)
     found += unloaded_modules(blueprint, state)
     if text := _outgoing(blueprint, state):

@@ -114,12 +114,13 @@ class NodesState:
 
 @dataclass(frozen=True, slots=True)
 class DiskState:
-    """The file system of a path; sizes are in KiB. `read_only` comes from its mount options."""
+    """The file system of a path; sizes are in KiB. `read_only` and `noexec` come from its mount options."""
 
     total: int
     free: int
     point: str
     read_only: bool = False
+    noexec: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,6 +189,10 @@ class HostState:
         addresses: the addresses that these processes listen on, by port and process ID.
         boot: kernel settings that sysctl.d sets at boot: path below /proc, value, and the file that sets it last.
         firewall: its firewalls, and our rules in them.
+        selinux: ``enforcing`` or ``permissive``; empty on a host without SELinux.
+        mislabeled: our paths whose SELinux label is not that of the host's policy: path, its label, the right one.
+        no_restorecon: whether the host has SELinux, but not the program that sets labels.
+        not_executable: programs of sidecars that exist, but can't be executed.
         silent: parts of `gather.sh` that failed or timed out.
         complete: whether `gather.sh` ran to its end.
     """
@@ -249,6 +254,10 @@ class HostState:
     fstab: tuple[tuple[str, MountState], ...] = ()
     disks: tuple[tuple[str, DiskState], ...] = ()
     firewall: FirewallState = field(default_factory=FirewallState)
+    selinux: str = ""
+    mislabeled: tuple[tuple[str, str, str], ...] = ()
+    no_restorecon: bool = False
+    not_executable: tuple[str, ...] = ()
     silent: tuple[str, ...] = ()
     complete: bool = False
 

@@ -103,6 +103,10 @@ class _Reader:
             fstab=tuple((r[0], MountState(r[1], r[2], r[3])) for r in self.all("fstab")),
             disks=self._disks(),
             firewall=parse_firewall(self.all("firewall"), self._peers()),
+            selinux=self.one("selinux")[0],
+            mislabeled=tuple((r[0], r[1], r[2]) for r in self.all("label")),
+            no_restorecon=bool(self.all("no-restorecon")),
+            not_executable=tuple(r[0] for r in self.all("not-executable")),
             complete=bool(self.all("end")),
         )
 
@@ -226,5 +230,8 @@ class _Reader:
             yield Peer(str(mapped or address), port, established=row[2] == "01")
 
     def _disks(self) -> tuple[tuple[str, DiskState], ...]:
-        rows = self.all("disk")
-        return tuple((r[0], DiskState(_number(r[1]), _number(r[2]), r[3], "ro" in r[4].split(","))) for r in rows)
+        found = []
+        for path, total, free, point, words, *_ in self.all("disk"):
+            options = words.split(",")
+            found.append((path, DiskState(_number(total), _number(free), point, "ro" in options, "noexec" in options)))
+        return tuple(found)

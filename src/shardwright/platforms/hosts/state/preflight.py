@@ -26,6 +26,7 @@ from shardwright.platforms.hosts.state.host_questions import OPENSSL, parent
 from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import module_refusals
+from shardwright.platforms.hosts.state.noexec import noexec_refusals
 from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, refused_changes
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
@@ -56,6 +57,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *_address(who, blueprint, state),
         *_files(who, spec, blueprint, state),
         *_paths(who, blueprint, state),
+        *noexec_refusals(who, spec, blueprint, state),
         *_backups(who, spec, blueprint, state),
         *_ports(who, blueprint, state),
         *busy_mounts(who, blueprint, state),

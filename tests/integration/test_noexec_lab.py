@@ -1,0 +1,32 @@
+"""A host that is hardened with `noexec` mounts."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from tests.kit.lab import Lab
+from tests.kit.one_host import CLUSTER, OneHost
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+
+HARDEN = """\
+for place in /opt /srv /tmp /var/tmp /var/lib /run /dev/shm; do
+    mountpoint -q $place || mount --bind $place $place
+    mount -o remount,bind,noexec $place || exit
+done
+"""
+
+
+def test_only_the_prefix_must_allow_programs(lab: Lab, tmp_path: Path) -> None:
+    (host,) = lab.fresh(1)
+    host.exec(HARDEN)
+    site = OneHost(tmp_path, host, "bundled")
+
+    refused = site.types("deploy .")
+    assert refused.code == 4, refused
+    assert "paths.prefix (/opt/shardwright) can't run: /opt is mounted noexec" in refused.err
+    assert (site.leftovers(), host.exec("id shardwright", check=False).returncode) == ([], 1)
+
+    site.wants("bundled", CLUSTER + "paths: {prefix: /usr/local/shardwright}")
+    assert site.does("deploy .").proved
