@@ -97,17 +97,21 @@ class Clock(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Unreachable:
-    """`source` could not connect to the bus port of `target`, at `address` and `port`. `reason` is the system's."""
+    """`source` could not connect to the bus port of `target`, at `address` and `port`. `reason` is the system's.
+
+    `behind_nat` is true if a NAT must forward that connection.
+    """
 
     source: Seat
     target: Seat
     address: str
     port: int
     reason: str
+    behind_nat: bool = False
 
 
 class BusProber(Protocol):
-    """Checks whether the nodes can reach each other's bus ports."""
+    """Checks whether the nodes can reach each other's bus ports. Without a cluster bus, it tries client ports."""
 
     def probe(self, sources: Iterable[Seat], targets: Iterable[Seat]) -> tuple[Unreachable, ...]:
         """Connect from the host of each source to the bus port of each target. Return the pairs that failed."""

@@ -213,6 +213,7 @@ OF_A_CLUSTER = {
     "bus_offset": values("bus_offset", 10, 20_000, refused="bus-port-changed"),
     "name of a host": values("hosts.0.name", "one", "two", refused="data-dir-of-another"),
     "address": values("hosts.0.address", "127.0.0.2", "127.0.0.3", refused="address-changed"),
+    "announce": values("hosts.0.announce", "127.0.0.2", "127.0.0.3", refused="address-changed"),
     "base": values("paths.base", "./one", "./two", refused="data-path-changed"),
     "data": values("paths.data", "./base/one", "./base/two", refused="data-path-changed"),
     "config": values("paths.config", "./base/one", "./base/two", refused="layout-changed"),

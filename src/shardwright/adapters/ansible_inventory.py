@@ -158,14 +158,16 @@ def read_inventory(inventory: str, group: str = "all") -> tuple[FoundHost, ...]:
 
 
 def _address(host: InventoryHost) -> str:
-    candidates = (host.value(TOOL, "address"), host.value(TOOL, "target"), host.name)
+    if given := host.value(TOOL, "address"):
+        return str(given)
+    candidates = (host.value(TOOL, "target"), host.name)
     return next((str(text) for text in candidates if is_ip(str(text))), "")
 
 
 def _missing_address(host: InventoryHost) -> Problem:
     name, target = host.name, host.value(TOOL, "target")
     found = f"{name}: ansible_host is {target}" if target else f"{name}: no ansible_host"
-    hint = f"set shardwright_address of {name} in the inventory; servers announce their IP addresses to each other"
+    hint = f"set shardwright_address of {name} in the inventory, to an IP address or a DNS name"
     return Problem("ansible-address-missing", name, found, "the IP address of the host", hint)
 
 
@@ -173,4 +175,6 @@ def _found(host: InventoryHost) -> FoundHost:
     target, address = str(host.value(TOOL, "target") or host.name), _address(host)
     by_group = (group.removeprefix("zone_") for group in host.groups if group.startswith("zone_"))
     zone = str(host.value(TOOL, "zone") or next(by_group, ""))
-    return FoundHost(host.name.lower(), address, zone, target if target != address else "", host.login_texts(TOOL))
+    announce = str(host.value(TOOL, "announce") or "")
+    connect = target if target != (announce or address) else ""
+    return FoundHost(host.name.lower(), address, zone, connect, host.login_texts(TOOL), announce)

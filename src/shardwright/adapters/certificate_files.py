@@ -127,6 +127,7 @@ def _given(spec: ClusterSpec, tls: Tls) -> Certificates:
     if problems:
         raise SpecError(dict.fromkeys(problems))
     for_clients = all(has_both_usages(leaf.certificate) for leaf in hosts.values())
+    behind_nat = [host for host in spec.hosts if host.announce]
     return Certificates(
         ca,
         tls.ca,
@@ -134,7 +135,8 @@ def _given(spec: ClusterSpec, tls: Tls) -> Certificates:
         hosts[spec.hosts[0].name] if for_clients else None,
         saved_ca=saved_ca,
         hostnames={host.name: host.hostname for host in spec.hosts if host.hostname},
-        dns_only=frozenset(h.name for h in spec.hosts if not has_name(hosts[h.name].certificate, h.address)),
+        dns_only=frozenset(h.name for h in spec.hosts if not has_name(hosts[h.name].certificate, h.announced)),
+        public_only=frozenset(h.name for h in behind_nat if not has_name(hosts[h.name].certificate, h.address)),
         mutual=spec.needs_client_usage,
     )
 
@@ -161,7 +163,7 @@ def _given_leaf(spec: ClusterSpec, tls: Tls, host: HostSpec, ca: str, problems: 
 
 def _hint(spec: ClusterSpec, host: HostSpec, fault: Fault) -> str:
     """Return the hint of a fault. If a certificate lacks the host's address, say what works without it."""
-    if not fault.hint.endswith(f"IP:{host.address}"):
+    if not fault.hint.endswith(f"IP:{host.announced}"):
         return fault.hint
     if spec.sentinel is not None:
         return f"{fault.hint}; Sentinels send clients to addresses, so a hostname is not enough"
@@ -174,7 +176,12 @@ def _hint(spec: ClusterSpec, host: HostSpec, fault: Fault) -> str:
 
 def _known_as(host: HostSpec, tls: Tls) -> tuple[str, ...]:
     """Return the names that servers and clients look for in the certificate of a host, its address first."""
-    return tuple(name for name in (host.address, host.hostname, tls.peer_name) if name)
+    return tuple(name for name in (host.announced, host.hostname, tls.peer_name) if name)
+
+
+def _other_names(host: HostSpec) -> tuple[str, ...]:
+    """Return what clients may also call a host: its private address, and its DNS names."""
+    return (*host.addresses[1:], *(name.removesuffix(".") for name, _ in host.dns_names))
 
 
 def _read(path: str, field: str, problems: list[Problem], *, secret: bool = False) -> str:
@@ -196,7 +203,7 @@ def _made(spec: ClusterSpec, tls: Tls) -> Certificates:
     with _locked(directory):
         ca = _OwnCa(directory / "ca.crt", Path(tls.ca_key or directory / "ca.key"), tls.ca_password)
         trusted, cert = _trusted(directory, ca.prepare(spec.name))
-        names = {h.name: (*_known_as(h, tls), h.name, *LOOPBACK) for h in spec.hosts}
+        names = {h.name: (*_known_as(h, tls), *_other_names(h), h.name, *LOOPBACK) for h in spec.hosts}
         if spec.kubernetes is not None:
             names = {PODS: _service_names(spec.name, spec.kubernetes)}
         hosts = {name: _leaf(directory, ca, trusted, name, known) for name, known in names.items()}

@@ -6,20 +6,15 @@ A host without `shardwright_address` gets the address that ssh connects to. That
 from __future__ import annotations
 
 import shlex
-import socket
-import threading
-import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from shardwright.adapters import ssh_config
+from shardwright.adapters import dns, ssh_config
 from shardwright.errors import Problem, SpecError
 from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, entry_of, in_order, is_ip, number, path_of, truth
 from shardwright.spec.model import Ssh
 from shardwright.spec.schema import InventorySection
 
-DNS_SECONDS = 15
-"""Limit for all names together; they are looked up at the same time."""
 _FLAGS = {"-F": "config", "-J": "jump", "-i": "key", "-l": "user", "-p": "port"}
 _OPTIONS = {
     "identityfile": "key",
@@ -108,7 +103,7 @@ def _ssh_arguments(text: str) -> dict[str, str]:
 
 def _add_addresses(entries: Sequence[dict[str, Any]], config: str | None) -> None:
     names = [_host_name(entry["connect"], entry["ssh"].get("config", config)) for entry in entries]
-    addresses = _looked_up(name for name in names if not is_ip(name))
+    addresses = dns.look_up(name for name in names if not is_ip(name))
     problems = []
     for entry, name in zip(entries, names, strict=True):
         answer = addresses.get(name, [name])
@@ -138,22 +133,3 @@ def _parsed(file: str, name: str) -> ssh_config.Options:
     from shardwright.adapters.ssh_login import parsed_config  # slow to import, and only needed without the ssh program
 
     return parsed_config(file, name)
-
-
-def _looked_up(names: Iterable[str]) -> dict[str, list[str] | str]:
-    """The addresses of each name, or why it has none. getaddrinfo has no time limit, so it runs in threads."""
-    answers: dict[str, list[str] | str] = dict.fromkeys(names, f"DNS did not answer within {DNS_SECONDS} s")
-
-    def look_up(name: str) -> None:
-        try:
-            answers[name] = sorted({str(info[4][0]) for info in socket.getaddrinfo(name, None)})
-        except (OSError, ValueError) as error:
-            answers[name] = getattr(error, "strerror", None) or "not a valid name"
-
-    threads = [threading.Thread(target=look_up, args=(name,), daemon=True) for name in answers]
-    deadline = time.monotonic() + DNS_SECONDS
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(max(0.0, deadline - time.monotonic()))
-    return dict(answers)

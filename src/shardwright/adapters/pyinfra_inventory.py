@@ -77,14 +77,16 @@ def read_inventory(inventory: str, group: str = "all") -> tuple[FoundHost, ...]:
 
 
 def _address(host: InventoryHost) -> str:
-    candidates = (host.value(TOOL, "address"), host.target(TOOL), host.name)
+    if given := host.value(TOOL, "address"):
+        return str(given)
+    candidates = (host.target(TOOL), host.name)
     return next((str(text) for text in candidates if is_ip(str(text))), "")
 
 
 def _missing_address(host: InventoryHost) -> Problem:
     name, target = host.name, host.value(TOOL, "target")
     found = f"{name}: ssh_hostname is {target}" if target else f"{name}: no ssh_hostname"
-    hint = f"set shardwright_address of {name} in the inventory; servers announce their IP addresses to each other"
+    hint = f"set shardwright_address of {name} in the inventory, to an IP address or a DNS name"
     return Problem("pyinfra-address-missing", name, found, "the IP address of the host", hint)
 
 
@@ -92,4 +94,6 @@ def _found(host: InventoryHost) -> FoundHost:
     target, address, name = host.target(TOOL), _address(host), host.name.lower()
     name = "h-" + re.sub(r"[^a-z0-9]+", "-", name) if is_ip(name) else name
     zone = str(host.value(TOOL, "zone") or "")
-    return FoundHost(name, address, zone, target if target != address else "", host.login_texts(TOOL))
+    announce = str(host.value(TOOL, "announce") or "")
+    connect = target if target != (announce or address) else ""
+    return FoundHost(name, address, zone, connect, host.login_texts(TOOL), announce)

@@ -14,6 +14,7 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from shardwright.adapters.dns import look_up
 from shardwright.app.inventory_hosts import HostFinder, Origin
 from shardwright.errors import Problem
 from shardwright.model.certificates import Certificates
@@ -121,7 +122,7 @@ class Environment:
 
     @property
     def sha256(self) -> str:
-        """SHA-256 of the spec, and of the hosts that an inventory gave it; empty if the file can't be read.
+        """SHA-256 of the spec, and of what an inventory or DNS says of its hosts; empty if the file can't be read.
 
         Logins are left out, because the person who applies a plan may log in differently from its author.
         """
@@ -132,6 +133,9 @@ class Environment:
         for host in self.spec.hosts if self.origin else ():
             fields = (host.name, host.address, host.ports, host.zone, host.rack, host.hostname, host.leaving)
             digest.update(json.dumps((*fields, host.sentinel)).encode())
+        for host in self.spec.hosts:
+            if host.announce or host.dns_names:
+                digest.update(json.dumps(host.addresses).encode())
         return digest.hexdigest()
 
     @property
@@ -216,6 +220,7 @@ def read(
             passwords=passwords,
             read_secret=read_secret or _read_secret,
             find_hosts=finder,
+            look_up=look_up,
         )
     except spec_file.TooFewHosts as error:
         from shardwright.app.vanished_hosts import with_vanished_hosts  # it imports this module

@@ -12,6 +12,7 @@ CONSENTS = frozenset(
     {
         "adopts-mount",
         "adopts-volume",
+        "changes-address",
         "closes-used-port",
         "databases-hold-keys",
         "deletes-volumes",

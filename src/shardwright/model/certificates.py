@@ -41,7 +41,8 @@ class Certificates:
         domain: DNS domain of the pods' Services, such as ``redis.svc``; empty on hosts.
         saved_ca: the text of `ca_file` as the user saved it; empty if that is `ca`.
         hostnames: the `hostname` of each host that has one, if the certificates are the user's.
-        dns_only: the hosts whose certificates have their hostname, but not their address.
+        dns_only: the hosts whose certificates have their hostname, but not their announced address.
+        public_only: the hosts behind NAT whose certificates lack their private address.
         mutual: whether certificates must be valid for clients, too.
     """
 
@@ -55,6 +56,7 @@ class Certificates:
     hostnames: Mapping[str, str] = field(default_factory=dict)
     dns_only: frozenset[str] = frozenset()
     mutual: bool = True
+    public_only: frozenset[str] = frozenset()
 
     @property
     def ca_name(self) -> str:

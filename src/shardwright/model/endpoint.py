@@ -18,7 +18,8 @@ class Endpoint:
 
     `tls_port` is the client port for TLS if it differs from `port`, else 0. `by_name` is true if other servers
     know it by the name in `host`, which this machine must not look up. `exposed` is true if all servers have this
-    `port`, but may list the one that clients outside Kubernetes use.
+    `port`, but may list the one that clients outside Kubernetes use. `behind_nat` is true if the server
+    listens on another address than `host`.
     """
 
     host: str
@@ -27,6 +28,7 @@ class Endpoint:
     tls_port: int = 0
     by_name: bool = False
     exposed: bool = False
+    behind_nat: bool = False
 
     @property
     def peer_port(self) -> int:

@@ -23,6 +23,7 @@ class Home:
     Attributes:
         seat: name of the seat.
         address: IP address or host name to listen on.
+        announce: the IP address that a NAT translates to `address`; empty without NAT.
         ports: purpose to TCP port.
         data: persistent directory that belongs to the process.
         pidfile: path of the pidfile that it writes.
@@ -49,6 +50,11 @@ class Home:
     key: str = ""
     dns_only: bool = False
     peers: Mapping[str, tuple[str, int]] = field(default_factory=dict)
+    announce: str = ""
+
+    def route(self, host: str) -> str:
+        """The address to connect to for a server that announces `host`. A NAT may not lead back to its own host."""
+        return self.address if host == self.announce else host
 
 
 @dataclass(frozen=True, slots=True)

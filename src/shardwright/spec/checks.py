@@ -6,11 +6,11 @@ reported. Rules for disks are in `storage`, rules for passwords in `security`.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Iterator
 from itertools import groupby
 
 from shardwright.engines import ENGINES, VersionRange, advisories, check_setting, engine_of
+from shardwright.spec import addresses
 from shardwright.spec.draft import Draft
 from shardwright.spec.failure_domains import Key, room, widest
 from shardwright.spec.model import Domain, HostSpec
@@ -30,7 +30,7 @@ LEAST_NODE_TIMEOUT = 500
 def check(draft: Draft) -> None:
     """Adds every problem and warning about hosts, ports, room and settings to `draft`."""
     _same_machine(draft)
-    _addresses(draft)
+    addresses.check(draft, all_local=all_local(draft))
     for index, host in draft.hosts:
         _ports(draft, index, host)
     _shards(draft)
@@ -59,45 +59,26 @@ def all_local(draft: Draft) -> bool:
 
 
 def _same_machine(draft: Draft) -> None:
-    """Rejects two entries with the same name, address or ssh target: they would be one machine and fail together."""
+    """Rejects two entries with the same name, address or ssh target: they would be one machine and fail together.
+
+    Hosts behind different NATs may have the same private address.
+    """
     seen: dict[tuple[str, str], int] = {}
     for index, host in draft.hosts:
-        target = host.connect or host.address
-        keys = [("name", host.name), ("address", host.address)]
-        if host.connect and target != host.address:
-            keys.append(("connect", f"{target}, ssh port {ssh_of(draft, host).port}"))
+        field, known_by = ("announce", host.announce) if host.announce else ("address", host.address)
+        keys = [("name", host.name), (field, known_by)]
+        if host.connect not in (known_by, draft.dns_names.get((index, field))):
+            keys.append(("connect", f"{host.connect}, ssh port {ssh_of(draft, host).port}"))
         for what, value in keys:
-            first = seen.setdefault((what, value), index)
+            first = seen.setdefault(("address" if what == field else what, value), index)
             if first == index:
                 continue
             line = draft.line(("hosts", first, what))
-            found = f"{value}, as {draft.named(('hosts', first))}"
+            found = f"{addresses.shown(draft, index, what, value)}, as {draft.named(('hosts', first))}"
             found += f" on line {line}" if line and not draft.inventory_names else ""
             hint = "one entry for each machine; for several servers on it, write  instances: 2  or  ports: [6379, 6380]"
             code = f"duplicate-host-{what}"
             draft.refuse(code, ("hosts", index, what), found, f"each {what} once", "" if what == "name" else hint)
-
-
-def _addresses(draft: Draft) -> None:
-    """Rejects a mix of IPv4 and IPv6, and loopback addresses unless every host is this machine."""
-    parsed = [(index, host, ipaddress.ip_address(host.address)) for index, host in draft.hosts]
-    if draft.hosts and not all_local(draft):
-        for index, host, ip in parsed:
-            if ip.is_loopback:
-                wanted = (
-                    f'an address that the other hosts reach; loopback only where every host has  connect: "{LOCAL}"'
-                )
-                draft.refuse("address-loopback", ("hosts", index, "address"), host.address, wanted)
-    families = {ip.version for _, _, ip in parsed}
-    if len(families) > 1:
-        odd = min(families, key=lambda v: (sum(ip.version == v for _, _, ip in parsed), v))
-        for index, host, ip in parsed:
-            if ip.version == odd:
-                found = f"{host.address}, IPv{odd} among hosts of IPv{10 - odd}"
-                hint = "a server announces one address, and all others must reach it"
-                draft.refuse(
-                    "address-family-mixed", ("hosts", index, "address"), found, "addresses of one family", hint
-                )
 
 
 def _ports(draft: Draft, index: int, host: HostSection) -> None:

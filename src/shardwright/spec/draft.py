@@ -151,6 +151,7 @@ class Draft:
     `read_secret` returns the fields of the Kubernetes Secret with a name; none if it does not exist.
     `sudo_passwords` has the password of each source, by the JSON of that source.
     `inventory_names` has the name of each host, if the hosts come from an inventory.
+    `dns_names` has the names that were replaced by their addresses, by the index of the host and the field.
     """
 
     document: Document
@@ -162,6 +163,7 @@ class Draft:
     warnings: list[Problem] = field(default_factory=list)
     read_secret: Callable[[str], Mapping[str, bytes]] | None = None
     inventory_names: tuple[str, ...] = ()
+    dns_names: dict[tuple[int, str], str] = field(default_factory=dict)
     sudo_passwords: dict[str, Secret | None] = field(default_factory=dict)
 
     def get(self, name: str, kind: type[S]) -> S | None:

@@ -29,6 +29,7 @@ class Tool(StrEnum):
 _FIELDS = {
     "name": ("shardwright_host",),
     "address": ("shardwright_address",),
+    "announce": ("shardwright_announce",),
     "hostname": ("shardwright_hostname",),
     "zone": ("shardwright_zone", "zone"),
     "rack": ("shardwright_rack", "rack"),
@@ -127,11 +128,18 @@ def name_of(host: InventoryHost, tool: Tool) -> str:
     return re.sub(r"[^a-z0-9.-]+", "-", name).strip("-.")
 
 
+def announced_of(host: InventoryHost, tool: Tool) -> str | None:
+    """The address by which others know the host, as its variables give it; None if they give none."""
+    given = host.value(tool, "announce") or host.value(tool, "address")
+    return str(given) if given else None
+
+
 def entry_of(host: InventoryHost, tool: Tool) -> dict[str, Any]:
     """The host as an entry of `hosts`, without the fields of `ssh`. It has an `address` only if a variable sets one."""
     entry: dict[str, Any] = {"name": name_of(host, tool), "connect": host.target(tool)}
     for name, convert in (
         ("address", str),
+        ("announce", str),
         ("hostname", str),
         ("zone", _label),
         ("rack", _label),

@@ -45,7 +45,7 @@ def jump_hosts(host: HostSpec) -> tuple[tuple[str, Ssh], ...]:
         return ()
     route = hops(host.ssh.jump, host.ssh)
     for number, (name, login) in enumerate(route):
-        if name in (host.name, host.address, host.connect) and (login.port or 22) == (host.ssh.port or 22):
+        if name in (host.name, host.announced, host.connect) and (login.port or 22) == (host.ssh.port or 22):
             return route[:number]
     return route
 

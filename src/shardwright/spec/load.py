@@ -1,7 +1,7 @@
 """`load`: reads `cluster.yml` into a `ClusterSpec`, or reports every mistake in it at once, each with its line.
 
-Reads only this file and the files it names. Its caller reads inventories and Kubernetes Secrets. `schema` checks single
-fields; `checks`, `storage` and `security` check rules between them.
+Reads only this file and the files it names. Its caller reads inventories, DNS and Kubernetes Secrets. `schema` checks
+single fields; `checks`, `storage` and `security` check rules between them.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from pathlib import Path
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
 from shardwright.spec import (
+    addresses,
     checks,
     firewall,
     kubernetes,
@@ -113,11 +114,12 @@ def loads(
     passwords: bool = True,
     read_secret: ReadSecret | None = None,
     find_hosts: FindHosts | None = None,
+    look_up: addresses.LookUp | None = None,
 ) -> tuple[ClusterSpec, tuple[Problem, ...]]:
     """Loads the spec from `text`, as if it were in `file` in `directory` (default: the current one).
 
     If `file` is `mappings.NAME`, the text is that of a mapping, and problems have no line numbers. `find_hosts`
-    reads the inventory that `hosts` names.
+    reads the inventory that `hosts` names. Without `look_up`, addresses can't be DNS names.
 
     Raises:
         SpecError: the text has problems; the error lists all of them.
@@ -127,6 +129,7 @@ def loads(
     secrets: dict[str, Secret] = {}
     named: tuple[UserSpec, ...] = ()
     if made.sections or made.hosts:
+        addresses.resolve(made, look_up)
         sentinel.settle(made)
         standalone.settle(made)
         checks.check(made)
@@ -164,7 +167,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         engine=EngineChoice(Product(engine.product), engine.version, bundle, engine.suite or None),
         shards=at["shards"],
         replicas=at["replicas"],
-        hosts=tuple(_host(made, host) for _, host in made.hosts),
+        hosts=tuple(_host(made, index, host) for index, host in made.hosts),
         bus_offset=at["bus_offset"],
         settings=tuple(sorted((name.lower(), value) for name, value in at["settings"].items())),
         persistence=Persistence(kept.aof, str(kept.fsync), tuple(kept.save)),
@@ -193,7 +196,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
     )
 
 
-def _host(made: Draft, host: HostSection) -> HostSpec:
+def _host(made: Draft, index: int, host: HostSection) -> HostSpec:
     ssh = spec_security.ssh_login(made, checks.ssh_of(made, host))
     if isinstance(host, InventoryHostSection) and host.sudo_password is not None:
         ssh = replace(ssh, sudo_password=host.sudo_password)
@@ -203,10 +206,12 @@ def _host(made: Draft, host: HostSection) -> HostSpec:
         ports=checks.ports_of(made, host),
         zone=host.zone,
         rack=host.rack,
-        connect=host.connect or host.address,
+        connect=host.connect,
         ssh=ssh,
         leaving=host.leaving,
         hostname=host.hostname,
+        announce=host.announce if host.announce != host.address else "",
+        dns_names=addresses.names_of(made, index, host),
         sentinel=isinstance(host, InventoryHostSection) and host.sentinel,
         serverless_ports=sentinel.serverless_ports(made, host),
     )

@@ -111,7 +111,7 @@ class Ssh:
 class HostSpec:
     """One machine that runs `len(ports)` servers.
 
-    `address` is what the servers listen on and announce. `connect` is the target of ssh, by default `address`;
+    `address` is the IP address that the servers listen on; others use `announced`. `connect` is the target of ssh;
     ``@local`` is the control machine itself. `hostname` is the name that the servers announce to clients. `leaving`:
     the host is reachable, but all servers are to be moved away from it.
     """
@@ -129,6 +129,20 @@ class HostSpec:
     """Whether the inventory asks for a Sentinel on this host."""
     serverless_ports: tuple[int, ...] = ()
     """The ports of its seats that have a Sentinel, but no server. Nothing listens on these ports themselves."""
+    announce: str = ""
+    """The IP address that a NAT translates to `address`; empty if the host is not behind NAT."""
+    dns_names: tuple[tuple[str, str], ...] = ()
+    """The DNS names that were given for `address` and `announce`, each with its IP address."""
+
+    @property
+    def announced(self) -> str:
+        """The IP address by which other hosts, clients and shardwright know the host."""
+        return self.announce or self.address
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The IP addresses that its connections may come from: `announced`, and `address` if that differs."""
+        return tuple(dict.fromkeys((self.announced, self.address)))
 
     @property
     def paths(self) -> tuple[tuple[str, str, str], ...]:

@@ -1,7 +1,6 @@
 """Checks single names, addresses and paths of a spec. Each error says what was found and what is wanted.
 
-Pure, without YAML or line numbers. Addresses must be IP literals: servers announce them to one another, and `CLUSTER
-MEET` accepts no names. So loading needs no DNS, and no host can be listed once by name and once by address.
+Pure, without YAML or line numbers. `spec.addresses` turns DNS names into addresses.
 """
 
 from __future__ import annotations
@@ -32,6 +31,7 @@ _EXPORT = re.compile(r"/[A-Za-z0-9._/@+-]*")
 _PATH = re.compile(r"[A-Za-z0-9._/@+~-]+")
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
+Refusal = PydanticCustomError
 
 
 def refuse(code: LiteralString, found: str, wanted: str, hint: str = "") -> PydanticCustomError:
@@ -190,7 +190,18 @@ def host_path(text: str) -> str:
 
 
 def address(text: str) -> str:
-    """An IP address that other servers can reach, in its normal form. `checks` decides whether loopback is allowed."""
+    """A DNS name in lower case, or else an `ip_address`."""
+    return text.lower() if _is_dns_name(text) else ip_address(text)
+
+
+def _is_dns_name(text: str) -> bool:
+    """The last label must begin with a letter: resolvers take ``10.1`` and ``0x7f000001`` for addresses."""
+    labels = text.lower().removesuffix(".").split(".")
+    return text.isascii() and len(text) <= 253 and all(map(_LABEL.fullmatch, labels)) and labels[-1][0].isalpha()
+
+
+def ip_address(text: str) -> str:
+    """An IP address that other servers can reach, in its normal form. `addresses` decides if loopback is allowed."""
     found = quoted(text)
     if bracketed := re.fullmatch(r"\[(.*)\](?::\d+)?", text):
         raise refuse("address-malformed", found, "an IP address without brackets", f"write {bracketed[1]}")
@@ -214,15 +225,11 @@ def _parsed(text: str) -> Address | None:
 
 def _no_address(text: str) -> PydanticCustomError:
     found = _described(text)
-    if with_port := re.fullmatch(r"(\d+\.\d+\.\d+\.\d+):(\d+)", text):
+    if with_port := re.fullmatch(r"([\w.-]+):(\d+)", text, re.ASCII):
         hint = f"write address: {with_port[1]} and ports: [{with_port[2]}]"
-        return refuse("address-malformed", found, "an IP address without port", hint)
+        return refuse("address-malformed", found, "an address without port", hint)
     if re.search(r"[g-zG-Z]", text):
-        hint = (
-            f"put the name into connect, and here what `getent ahosts {text}` says" if _CONNECT.fullmatch(text) else ""
-        )
-        wanted = "an IP address: servers announce it to one another and take no names"
-        return refuse("address-not-ip", found, wanted, hint)
+        return refuse("address-not-ip", found, "an IP address, or a DNS name of letters, digits, '-' and '.'")
     return refuse("address-malformed", found, "an IPv4 or IPv6 address", "no leading zeros, no brackets, no port")
 
 

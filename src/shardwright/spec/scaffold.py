@@ -15,6 +15,7 @@ from pathlib import Path
 
 from shardwright.engines.known_modules import KNOWN
 from shardwright.errors import Problem, SpecError
+from shardwright.spec.addresses import LookUp
 from shardwright.spec.failure_domains import room
 from shardwright.spec.load import loads
 from shardwright.spec.memory_room import fitting_maxmemory
@@ -39,13 +40,14 @@ globals().update(load_inventory(__file__))
 
 @dataclass(frozen=True, slots=True)
 class FoundHost:
-    """A host: name, IP address, zone if known, target of ssh if not the address, and `ssh` fields as in the spec."""
+    """A host: name, address, zone if known, target of ssh if not the default, and other fields as in the spec."""
 
     name: str
     address: str
     zone: str = ""
     connect: str = ""
     ssh: dict[str, str] = field(default_factory=dict)
+    announce: str = ""
 
 
 def write_environment(
@@ -59,6 +61,7 @@ def write_environment(
     memory: int = 0,
     force: bool = False,
     mode: Mode = Mode.CLUSTER,
+    look_up: LookUp | None = None,
 ) -> tuple[Path, Path]:
     """Writes `directory`/`name`/cluster.yml and inventory.py.
 
@@ -72,6 +75,7 @@ def write_environment(
         memory: memory of this machine in bytes, for a cluster on it; 0 if unknown.
         force: whether to overwrite existing files.
         mode: what the servers form. Other modes than a cluster need `shards` 1.
+        look_up: looks up the DNS names among the addresses.
 
     Returns:
         The paths of cluster.yml and inventory.py.
@@ -82,14 +86,17 @@ def write_environment(
     text = environment_text(
         name, engine=engine, hosts=hosts, shards=shards, replicas=replicas, memory=memory, mode=mode
     )
-    return write_checked(directory, name, text, force=force)
+    return write_checked(directory, name, text, force=force, look_up=look_up)
 
 
-def write_checked(directory: Path, name: str, text: str, *, force: bool) -> tuple[Path, Path]:
+def write_checked(
+    directory: Path, name: str, text: str, *, force: bool, look_up: LookUp | None = None
+) -> tuple[Path, Path]:
     """Writes the environment with this cluster.yml, if that loads. See `write_environment`."""
-    loads(text, file=str(directory / name / "cluster.yml"), directory=directory / name, env=_CHECKED_WITH)
+    home = directory / name
+    loads(text, file=str(home / "cluster.yml"), directory=home, env=_CHECKED_WITH, look_up=look_up)
     refuse_existing(directory, name, force=force)
-    return write_pair(directory / name, text)
+    return write_pair(home, text)
 
 
 def refuse_existing(directory: Path, name: str, *, force: bool) -> None:
@@ -179,7 +186,8 @@ def _remote(hosts: list[FoundHost], shards: int, replicas: int, mode: Mode) -> l
     for number, host in enumerate(hosts):
         # With Sentinels, there are no spare servers: further hosts get only a Sentinel.
         instances = len(range(number, wanted, len(hosts))) if mode is Mode.SENTINEL else each
-        fields = {"name": host.name, "address": host.address, "zone": host.zone, "connect": host.connect}
+        fields = {"name": host.name, "address": host.address, "announce": host.announce}
+        fields |= {"zone": host.zone, "connect": host.connect}
         row = ", ".join(f"{key}: {scalar(value)}" for key, value in fields.items() if value)
         own = {key: value for key, value in host.ssh.items() if common.get(key) != value}
         row += f", ssh: {_ssh(own)}" if own else ""

@@ -90,7 +90,8 @@ class HostSection(Section):
     """One machine."""
 
     name: Annotated[str, AfterValidator(names.host_name)] = Field(description="a host name in lower case")
-    address: Annotated[str, AfterValidator(names.address)] = Field(description="an IP address")
+    address: Annotated[str, AfterValidator(names.address)] = Field(description="an IP address or a DNS name")
+    announce: Annotated[str, AfterValidator(names.address)] = Field(default="", description="its address outside NAT")
     hostname: Annotated[str, AfterValidator(names.host_name)] = Field(default="", description="its name for clients")
     zone: DomainText = Field(default="", description="name of its zone")
     rack: DomainText = Field(default="", description="name of its rack")

@@ -198,7 +198,7 @@ def test_a_name_needs_exactly_one_address(monkeypatch):
         return [(0, kind, 0, "", (address, 0)) for address in known[name] for kind in (1, 2)]
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    monkeypatch.setattr("shardwright.adapters.inventory_entries.DNS_SECONDS", 2)
+    monkeypatch.setattr("shardwright.adapters.dns.DNS_SECONDS", 2)
     source = {**BASE, "hosts": {"group": "cache", "instances": 3}}
     assert read(source, running=running(a={"ansible_host": "one.test"})).spec.hosts[0].address == "192.0.2.1"
     error = refusal(

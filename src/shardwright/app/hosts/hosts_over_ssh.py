@@ -123,7 +123,9 @@ def through_hosts(
     def connect(seat: Seat, endpoint: Endpoint, seconds: float) -> socket.socket:
         if seat.host not in hosts:
             return socket.create_connection((endpoint.host, endpoint.port), seconds)
-        return connections.forward(hosts[seat.host], endpoint, seconds)
+        host = hosts[seat.host]
+        inside = replace(endpoint, host=host.address) if endpoint.host == host.announce else endpoint
+        return connections.forward(host, inside, seconds)
 
     return connect if spec.transport is Transport.SSH else None
 
@@ -219,7 +221,9 @@ def _platform(
     return HostsPlatform(
         connect=through_hosts(spec, connections),
         lock=ClusterLock(spec, connections) if lock else None,
-        prober=ShellProber(spec.hosts, environment.addresses, shell, warn, trust, by_address=by_address),
+        prober=ShellProber(
+            spec.hosts, environment.addresses, shell, warn, trust, by_address=by_address, bus=spec.mode.sharded
+        ),
         supervisor=HostsSupervisor(shell, looks, starts) if restart else None,
         guards=partial(try_guards, spec, environment.addresses, shell),
     )

@@ -46,7 +46,7 @@ from shardwright.platforms.hosts.firewall.refusals import unreadable
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state import moved_names, preflight
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
@@ -110,7 +110,13 @@ class HostSite:
             connect=through_hosts(spec, connections),
             lock=ClusterLock(spec, connections) if lock else None,
             prober=ShellProber(
-                spec.hosts, environment.addresses, self._shell, self._bus_not_probed, trust, by_address=by_address
+                spec.hosts,
+                environment.addresses,
+                self._shell,
+                self._bus_not_probed,
+                trust,
+                by_address=by_address,
+                bus=spec.mode.sharded,
             ),
             supervisor=HostsSupervisor(self._shell, self._observed),
             told=lambda: [host.summary for host in self.inspections],
@@ -136,11 +142,13 @@ class HostSite:
                 compare(host, self._shell)
             return ()
 
-        self.on_each(look)
+        with self._same_names(session):
+            self.on_each(look)
 
     def inspect(self, session: Session) -> None:
         """See `Site.inspect`. If anything is to be changed, the hosts' warnings come before that."""
-        self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
+        with self._same_names(session):
+            self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
         if check_passwords.config_changes(self.inspections):
             running = check_passwords.running_seats(self.included, session.environment.servers)
             check_passwords.require_contact(running, session.transport)
@@ -151,7 +159,24 @@ class HostSite:
 
     def forecast(self, session: Session) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
-        return tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
+        with self._same_names(session):
+            return tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
+
+    @contextmanager
+    def _same_names(self, session: Session) -> Iterator[None]:
+        """After a look at the hosts, refuse DNS names with a new address. That explains other errors, so it wins."""
+        try:
+            yield
+        except ShardwrightError:
+            self._refuse_moved_names(session)
+            raise
+        self._refuse_moved_names(session)
+
+    def _refuse_moved_names(self, session: Session) -> None:
+        states = (host.state for host in self.included if host.state is not None)
+        error = moved_names.moved_names(self.access.spec, states)
+        if error is not None and moved_names.CONSENT not in session.request.allow:
+            raise error from None
 
     def _forecast(self, session: Session, host: HostInspection) -> PlaceForecast:
         name, allow = host.spec.name, session.request.allow

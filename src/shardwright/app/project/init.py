@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
+from shardwright.adapters.dns import look_up
 from shardwright.app.project.ansible_files import playbook_commands, write_inventory
 from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
@@ -95,6 +96,7 @@ def init(
         memory=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
         mode=Mode(wanted.mode),
         force=force,
+        look_up=look_up,
     )
     kept = kept_files(Path.cwd(), wanted.name) if directory is None else ()
     around = write_project(Path.cwd(), wanted.name) if directory is None else ()

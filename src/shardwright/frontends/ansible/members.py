@@ -9,7 +9,7 @@ from shardwright.errors import PlanError
 from shardwright.frontends.ansible.connections import PlayConnections
 from shardwright.frontends.ansible.play import Play
 from shardwright.frontends.ansible.play_lock import PlayLock
-from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, name_of, number
+from shardwright.spec.inventory import LOCAL, InventoryHost, Tool, announced_of, name_of, number
 from shardwright.spec.model import HostSpec
 
 TOOL = Tool.ANSIBLE
@@ -131,6 +131,6 @@ def _unknown(environment: Environment, name: str) -> PlanError:
 def _is_reached_as(other: InventoryHost, host: HostSpec) -> bool:
     if host.connect == LOCAL:
         return other.name in ("localhost", "127.0.0.1") and other.target(TOOL) == LOCAL
-    targets = {other.name, other.target(TOOL), other.value(TOOL, "address")}
+    targets = {other.name, other.target(TOOL), announced_of(other, TOOL)}
     same_port = number(other.value(TOOL, "port") or 22) == (host.ssh.port or 22)
-    return same_port and not targets.isdisjoint({host.connect, host.address})
+    return same_port and not targets.isdisjoint({host.connect, host.announced})

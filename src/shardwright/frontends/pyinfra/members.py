@@ -15,7 +15,7 @@ from pyinfra.api import Host
 from shardwright.app import environment
 from shardwright.app.environment import Environment
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.inventory import Inventory, InventoryHost, Tool, name_of, number, variable_names
+from shardwright.spec.inventory import Inventory, InventoryHost, Tool, announced_of, name_of, number, variable_names
 from shardwright.spec.model import HostSpec
 
 TOOL = Tool.PYINFRA
@@ -90,7 +90,8 @@ def _rules(host: HostSpec) -> Iterator[Callable[[InventoryHost], bool]]:
     yield lambda other: name_of(other, TOOL) == host.name
     yield lambda other: host.connect in (other.name.removeprefix("@ssh/"), other.target(TOOL))
     if host.address:
-        yield lambda other: host.address in (str(other.value(TOOL, "address")), other.target(TOOL))
+        known_by = {host.announced, *(name for name, address in host.dns_names if address == host.announced)}
+        yield lambda other: not known_by.isdisjoint((announced_of(other, TOOL), other.target(TOOL)))
 
 
 def _of_another_cluster(other: InventoryHost, host: HostSpec, spec_path: Path) -> bool:
@@ -99,11 +100,11 @@ def _of_another_cluster(other: InventoryHost, host: HostSpec, spec_path: Path) -
     if made_from is None or Path(made_from).resolve() == spec_path.resolve():
         return False
     same_port = number(other.value(TOOL, "port") or 22) == (host.ssh.port or 22)
-    return not (other.target(TOOL) in (host.connect, host.address) and same_port)
+    return not (other.target(TOOL) in (host.connect, host.announced) and same_port)
 
 
 def _missing(host: HostSpec, path: str, running: Inventory) -> Problem:
-    names = " or ".join(dict.fromkeys(filter(None, (host.name, host.connect, host.address))))
+    names = " or ".join(dict.fromkeys(filter(None, (host.name, host.connect, host.announced))))
     found = f"{running.sources[0] if running.sources else 'the inventory'} has no host {names}"
     hint = f'add it to the inventory, or give the right host there the data  "shardwright_host": "{host.name}"'
     if namesake := next((other for other in running.hosts if name_of(other, TOOL) == host.name), None):

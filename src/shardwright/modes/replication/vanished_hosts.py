@@ -35,7 +35,8 @@ def inventory_addresses(spec: ClusterSpec) -> frozenset[Address] | None:
     if not spec.from_inventory:
         return None
     offsets = (0, spec.tls.port_offset) if spec.tls is not None else (0,)
-    return frozenset((host.address, port + offset) for host in spec.hosts for port in host.ports for offset in offsets)
+    servers = ((host.announced, port) for host in spec.hosts for port in host.ports)
+    return frozenset((address, port + offset) for address, port in servers for offset in offsets)
 
 
 def refuse_running(servers: Sequence[Vanished]) -> None:

@@ -84,6 +84,7 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "seat": home.seat,
         "cluster": spec.name,
         "address": home.address,
+        "announce": home.announce or home.address,
         "port": home.ports["client"],
         "tls": tls_values(spec, home),
         "protected": spec.security.closed or is_loopback(home.address),

@@ -43,11 +43,11 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
         "ask_primary": _resp("SENTINEL", "GET-MASTER-ADDR-BY-NAME", topology.primary_name),
         "majority": len(watching) // 2 + 1,
         "servers": [
-            {"name": seat.name, "address": host_port(host, port), "named": _resp(host, str(port))}
+            {"name": seat.name, "address": host_port(home.route(host), port), "named": _resp(host, str(port))}
             for seat, (host, port) in places.items()
         ],
         "sentinels": [
-            host_port(host, port + PORT_DISTANCE)
+            host_port(home.route(host), port + PORT_DISTANCE)
             for seat, (host, port) in (places | serverless).items()
             if beside(seat, SENTINEL) in watching
         ],

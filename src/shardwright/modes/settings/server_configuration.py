@@ -49,6 +49,8 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         file_quoting.refuse_control(value)
         return config_line(engine, versions, name, value)
 
+    # A server that listens on all addresses gets the address to announce on its host.
+    own_address = home.address if _is_ip(home.address) and not ip_address(home.address).is_unspecified else ""
     values: dict[str, object] = {
         "own": file_quoting.directive,
         "setting": setting,
@@ -57,8 +59,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "slots": spec.mode.sharded,
         "address": home.address,
         "tls": tls_values(spec, home),
-        # A server that listens on all addresses gets the address to announce on its host.
-        "announce": home.address if _is_ip(home.address) and not ip_address(home.address).is_unspecified else "",
+        "announce": home.announce or own_address,
         "hostname": home.hostname,
         "port": home.ports["client"],
         "bus_port": home.ports.get("bus", 0),

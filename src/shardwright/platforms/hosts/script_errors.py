@@ -15,7 +15,7 @@ from shardwright.spec.model import HostSpec, Security
 def subject(host: HostSpec) -> str:
     """The name of a host in messages: ``cache-3 (10.0.0.7, zone b)``."""
     zone = f", zone {host.zone}" if host.zone else ""
-    return f"{host.name} ({host.address}{zone})"
+    return f"{host.name} ({host.announced}{zone})"
 
 
 def require_run(host: HostSpec, ok: bool, lines: Iterable[str], errors: Iterable[str]) -> Output:

@@ -17,10 +17,12 @@ def seats_of(spec: ClusterSpec) -> tuple[Seat, ...]:
 
 
 def endpoints_of(spec: ClusterSpec) -> dict[Seat, Endpoint]:
-    """The address and ports of each seat, in the same order. A host is an IP address or a name, as in `cluster.yml`."""
+    """The announced IP address and the ports of each seat, in the same order."""
     offset = spec.tls.port_offset if spec.tls is not None else 0
     return {
-        _seat(host, port): Endpoint(host.address, port, port + spec.bus_offset, port + offset if offset else 0)
+        _seat(host, port): Endpoint(
+            host.announced, port, port + spec.bus_offset, port + offset if offset else 0, behind_nat=bool(host.announce)
+        )
         for host in spec.hosts
         for port in (*host.ports, *host.serverless_ports)
     }

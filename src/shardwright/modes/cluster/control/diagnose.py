@@ -22,6 +22,7 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
+from shardwright.modes.replication.nat import NAT_HINT
 from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.security.control.read_users import read_users, with_other_password
 from shardwright.ports import BusProber, Supervisor, Transport, Unreachable
@@ -67,10 +68,11 @@ def bus_error(closed: tuple[Unreachable, ...]) -> ApplyError:
             hint="compare the clocks of these hosts (date -u), and their certificates",
         )
     ports = ", ".join(sorted({str(u.port) for u in closed}))
+    nat = f"; {NAT_HINT}" if any(u.behind_nat for u in closed) else ""
     return ApplyError(
         "bus-port-closed",
         f"{len(closed)} pairs of nodes can't reach each other's bus port:\n" + "\n".join(lines),
-        hint=f"open TCP {ports} between the hosts (firewall, security group), then run the same command again",
+        hint=f"open TCP {ports} between the hosts (firewall, security group), then run the same command again{nat}",
     )
 
 
@@ -89,7 +91,7 @@ def _connection_cause(
         return (
             "address-differs",
             wrong,
-            "compare `address` in cluster.yml with cluster-announce-ip, -port and -bus-port",
+            "compare `address` and `announce` in cluster.yml with cluster-announce-ip, -port and -bus-port",
         )
     unlinked = next(_password_differs(state, transport, login), None)
     if unlinked is not None:

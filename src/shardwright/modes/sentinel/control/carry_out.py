@@ -23,6 +23,7 @@ from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
+from shardwright.modes.sentinel.control.check_nat import require_routes
 from shardwright.modes.sentinel.control.fail_over import hand_over
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
@@ -63,6 +64,7 @@ class PhaseRunner:
         """
         self.context.require_lock()
         self._tell(phase, Moment.STARTED, count(len(phase.steps), "step"))
+        require_routes(phase, before, self.context)
         restarts = [step for step in phase.steps if isinstance(step, Restart)]
         doubtful = {step.node: step for step in restarts if step.after_rewrite}
         if doubtful and (failed := rewrite_aofs([*doubtful], phase, self.context)):

@@ -150,6 +150,7 @@ def blueprint(
         ca=site.paths.ca if certificates is not None else "",
         layout=site.layout,
         modules=spec.modules,
+        announce=site.host.announce,
     )
     return replace(made, firewall=rules_of(spec, made))
 
@@ -196,7 +197,8 @@ def _running(
     data = paths.run_of(port) if process.sidecar else paths.data_of(port)
     home = Home(
         seat=seat.name,
-        address=at.host,
+        address=site.host.address,
+        announce=site.host.announce,
         ports=ports,
         data=data,
         pidfile=f"{paths.run_of(port)}/server.pid",
@@ -205,12 +207,12 @@ def _running(
         hostname=site.host.hostname,
         ca=paths.trusted(certificates.ca_name) if certificates is not None else "",
         certificate=paths.certificate,
-        dns_only=certificates is not None and site.host.name in certificates.dns_only,
+        dns_only=certificates is not None and site.host.name in (certificates.dns_only | certificates.public_only),
         peers=peers,
     )
     instance = Instance(
         seat=seat,
-        endpoint=Endpoint(at.host, port, ports.get("bus", 0)),
+        endpoint=Endpoint(site.host.address, port, ports.get("bus", 0)),
         service=service_files.service_name(site, process, port),
         config=paths.file_of(port, process.files[0].name),
         data=data,

@@ -178,6 +178,7 @@ class Blueprint:
         ca: file of the CAs that the servers trust; empty without TLS.
         layout: fields of `cluster.yml` that can't change while a server runs, with their values.
         firewall: who may reach the ports; None if `cluster.yml` leaves that to the user.
+        announce: the address by which others know the host, if it is behind NAT. Instances have its own address.
     """
 
     cluster: str
@@ -198,6 +199,7 @@ class Blueprint:
     layout: tuple[tuple[str, str], ...] = ()
     firewall: Rules | None = None
     modules: tuple[Module, ...] = ()
+    announce: str = ""
 
     @property
     def encrypted(self) -> bool:

@@ -59,6 +59,8 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     values = _common(site) | {
         "layout": site.layout,
         "modules": bool(site.spec.modules),
+        "nat": {"inside": site.host.address, "outside": site.host.announce} if site.host.announce else {},
+        "dns_names": sorted({pair for host in site.spec.hosts for pair in host.dns_names}),
         "ports": " ".join(str(one.port) for one in running),
         "others": [_launched(site, one) for one in running if one.process.name != SERVER and not one.process.sidecar],
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
@@ -31,7 +32,7 @@ class ShellProber:
 
     It calls `warn` for each host that could not try any port, with the reason. With TLS, `trust` is the directory of a
     host's certificates, and a port counts as reachable only if both sides accept each other's certificate.
-    With `by_address`, that certificate must have the address.
+    With `by_address`, that certificate must have the address. Without `bus`, it tries the client ports.
     """
 
     def __init__(
@@ -43,7 +44,9 @@ class ShellProber:
         trust: str = "",
         *,
         by_address: bool = True,
+        bus: bool = True,
     ) -> None:
+        self._bus = bus
         self._trust = trust
         self._by_address = by_address
         self._hosts = hosts
@@ -54,6 +57,8 @@ class ShellProber:
     def probe(self, sources: Iterable[Seat], targets: Iterable[Seat]) -> tuple[Unreachable, ...]:
         """See `ports.BusProber.probe`. A host that can't try any port adds no pairs."""
         wanted = {seat: self._addresses.endpoint(seat) for seat in sorted(set(targets))}
+        if not self._bus:
+            wanted = {seat: replace(at, bus_port=at.peer_port) for seat, at in wanted.items()}
         by_host: dict[str, list[Seat]] = {}
         for source in sources:
             by_host.setdefault(source.host, []).append(source)
@@ -90,7 +95,7 @@ def pairs(
         closed: by host, the servers that it could not reach, each with the reason.
     """
     return tuple(
-        Unreachable(source, target, targets[target].host, targets[target].bus_port, reason)
+        Unreachable(source, target, targets[target].host, targets[target].bus_port, reason, targets[target].behind_nat)
         for host, found in closed.items()
         for target, reason in found
         for source in sources[host]

@@ -17,9 +17,9 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.data_directories import shared_directories
 from shardwright.platforms.hosts.state.host_findings import HostSummary
+from shardwright.platforms.hosts.state.moved_names import moved_names
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
-from shardwright.spec.model import HostSpec
 
 START_HINT = f"shardwright deploy {ENVIRONMENT}  starts it"
 RESTART_HINT = "a deploy restarts it safely; any other restart changes its program, too"
@@ -28,8 +28,8 @@ RESTART_HINT = "a deploy restarts it safely; any other restart changes its progr
 def check_hosts(access: HostAccess) -> tuple[HostSummary, ...]:
     """Warnings and problems of each host, in the order of the spec."""
 
-    def look(host: HostSpec) -> HostSummary:
-        inspection = HostInspection(host)
+    def look(inspection: HostInspection) -> HostSummary:
+        host = inspection.spec
         try:
             access.look(inspection)
             blueprint, state = inspection.blueprint_and_state
@@ -52,4 +52,9 @@ def check_hosts(access: HostAccess) -> tuple[HostSummary, ...]:
         ]
         return replace(inspection.summary, faults=tuple(faults))
 
-    return tuple(run_parallel(look, access.spec.hosts))
+    inspections = [HostInspection(host) for host in access.spec.hosts]
+    first, *others = run_parallel(look, inspections)
+    if moved := moved_names(access.spec, (one.state for one in inspections if one.state is not None)):
+        fault = Finding(moved.code, Severity.ERROR, "hosts", moved.message, moved.hint)
+        first = replace(first, faults=(fault, *first.faults))
+    return first, *others

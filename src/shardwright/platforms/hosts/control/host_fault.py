@@ -111,7 +111,8 @@ def drill_script(verb: str, blueprint: Blueprint, spec: ClusterSpec, target: Dri
     zone = target.kind is DrillKind.ZONE
     processes = blueprint.instances if target.kind is DrillKind.HOST else blueprint.servers
     victims = [] if zone else [i for i in processes if i.seat in target.nodes]
-    mates = sorted({places[seat].host for seat in target.nodes if seat.host != blueprint.host}) if zone else []
+    others = {seat.host for seat in target.nodes} - {blueprint.host} if zone else set()
+    mates = sorted({address for host in spec.hosts if host.name in others for address in host.addresses})
     ports = sorted({port for at in places.values() for port in (at.port, at.bus_port, at.tls_port) if port})
     if spec.sentinel is not None:
         ports += sorted({at.port + PORT_DISTANCE for at in places.values()})

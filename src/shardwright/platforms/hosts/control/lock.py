@@ -126,7 +126,7 @@ def voters(spec: ClusterSpec) -> tuple[HostSpec, ...]:
     """The hosts of which a run must lock a majority. Their order in the spec does not matter."""
 
     def rank(host: HostSpec) -> tuple[int, int, str]:
-        address = ipaddress.ip_address(host.address)
+        address = ipaddress.ip_address(host.announced)
         return address.version, int(address), host.name
 
     return tuple(sorted(spec.hosts, key=rank)[:VOTERS])

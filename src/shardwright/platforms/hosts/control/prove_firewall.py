@@ -21,8 +21,8 @@ def origin_of(spec: ClusterSpec, host: HostSpec) -> str:
     if spec.firewall is None or spec.transport is Transport.SSH or host.connect == "@local":
         return ""
     try:
-        with socket.socket(socket.AF_INET6 if ":" in host.address else socket.AF_INET, socket.SOCK_DGRAM) as route:
-            route.connect((host.address, 9))  # only chooses a route: UDP sends nothing yet
+        with socket.socket(socket.AF_INET6 if ":" in host.announced else socket.AF_INET, socket.SOCK_DGRAM) as route:
+            route.connect((host.announced, 9))  # only chooses a route: UDP sends nothing yet
             return str(route.getsockname()[0])
     except OSError:
         return ""
@@ -45,7 +45,7 @@ def prove_firewall(
         ObservationError: a script could not be run.
     """
     places = {
-        (instance.endpoint.host, port): host.name
+        (host.announced, port): host.name
         for host in targets
         for instance in next(iter(blueprints.of(host).values())).instances
         for port in instance.ports

@@ -98,7 +98,7 @@ def service_files(blueprint: Blueprint) -> tuple[File, ...]:
 
 def _addresses(host: HostSpec) -> tuple[str, ...]:
     """The addresses that other hosts may see when this one connects."""
-    return (host.address,)
+    return host.addresses
 
 
 def _ports(spec: ClusterSpec, blueprint: Blueprint) -> dict[str, list[int]]:

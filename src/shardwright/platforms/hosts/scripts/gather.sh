@@ -203,6 +203,7 @@ one_instance() { # name|config|data|started|pidfile
   done
   [ ! -f "${config%.conf}.named" ] || say named "$name" "$(tr '\n' ' ' <"${config%.conf}.named")"
   [ ! -f "$config" ] || awk -v n="$name" '$1 == "appendonly" { v = $2 } $1 == "port" { plain = $2 } $1 == "tls-port" { tls = $2 }
+    /^(cluster-|replica-|sentinel )announce-ip / { gsub(/"/, ""); print "announces\t" n "\t" $NF }
     $1 == "requirepass" && $2 ~ /^restoring-[0-9a-f]+$/ && length($2) == 74 { print "restoring\t" n }
     END { if (v != "") print "appendonly\t" n "\t" v; if (plain != "") print "clients\t" n "\t" plain "\t" tls + 0 }' "$config"
   [ ! -r "$data/.shardwright-running" ] || while read -r key value; do
@@ -247,6 +248,8 @@ part_instances() {
 }
 
 part_nodes() { # by our own script there, which knows whole lists of nodes from damaged ones; an old one says nothing
+  [ ! -r "$SW_GUARD" ] || awk -F '[ =]' '$1 == "outside" { print "outside\t" $2 }
+    /^# resolved: / { print "resolved\t" $3 "\t" $4 }' "$SW_GUARD"
   # shellcheck disable=SC2086
   [ ! -x "$SW_GUARD" ] || "$SW_GUARD" nodes $SW_NODES
 }

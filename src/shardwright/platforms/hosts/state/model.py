@@ -175,6 +175,9 @@ class HostState:
         moved: by client port, where the mark of a data directory says that it is, and where it is now: directories
             of NFS servers as ``SERVER:/PATH``, or a local disk in words.
         clients: by instance, the client ports without and with TLS in its configuration on the host; 0 if it has none.
+        announces: by instance, the announced address in its configuration on the host.
+        announce: the host's `announce` at the last deploy; empty if it was not behind NAT.
+        dns_names: the DNS names of all hosts, each with the address that it had at the last deploy to this host.
         stale: mount points with a stale NFS file handle, and instances whose data or working directory has one.
         restoring: instances that keep clients out, because a backup is being restored into them.
         trust: the CAs that the servers trust, and the host's certificate, as PEM; empty without TLS.
@@ -234,6 +237,9 @@ class HostState:
     moved: tuple[tuple[int, tuple[str, str]], ...] = ()
     appendonly: tuple[tuple[str, str], ...] = ()
     clients: tuple[tuple[str, tuple[int, int]], ...] = ()
+    announces: tuple[tuple[str, str], ...] = ()
+    announce: str = ""
+    dns_names: tuple[tuple[str, str], ...] = ()
     stale: tuple[str, ...] = ()
     restoring: tuple[str, ...] = ()
     trust: tuple[str, str] = ("", "")

@@ -191,7 +191,7 @@ def _kept_back(
 
 
 def _address(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
-    """Refuse a host that doesn't have its address from `cluster.yml`: it is probably the wrong host.
+    """Refuse a host that doesn't have its address from `cluster.yml`: it is behind NAT, or the wrong host.
 
     This runs before anything is written, because the data directories on a wrong host would keep the mark of the wrong
     node.
@@ -205,12 +205,15 @@ def _address(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shard
     }
     if state.own and lacking:
         seen = [a for a in state.own if not (ip_address(a).is_loopback or ip_address(a).is_link_local)]
+        own = seen[0] if len(seen) == 1 else "ITS-OWN"
+        outside = blueprint.announce if blueprint.announce and blueprint.announce not in seen else min(lacking)
         yield PlanError(
             "address-not-there",
             f"{who}: cluster.yml gives it {', '.join(sorted(lacking))}, and the host that answers has "
             f"{', '.join(seen) or 'no address but loopback'}: its servers could not listen",
-            hint="find out which host ssh reaches under that name (address and connect in cluster.yml, ansible_host, "
-            "~/.ssh/config). Two hosts may be mixed up",
+            hint=f"if it is behind NAT, write  address: {own}, announce: {outside}  (in an inventory: "
+            "shardwright_address and shardwright_announce). If not, ssh may reach another host: look at connect in "
+            "cluster.yml, ansible_host and ~/.ssh/config",
         )
 
 

@@ -43,7 +43,7 @@ def refused_changes(who: str, blueprint: Blueprint, state: HostState) -> Iterato
     yield from _encryption(who, blueprint, state)
     for instance in blueprint.instances:
         yield from _running(who, blueprint, instance, state)
-        yield from _address(who, blueprint, instance, state)
+        yield from [*_address(who, blueprint, instance, state)] or _announced(who, blueprint, instance, state)
         yield from _bus_port(who, blueprint, instance, state)
         yield from _owner(who, blueprint, instance, state)
         yield from _hidden(who, blueprint, instance, state)
@@ -141,6 +141,27 @@ def _address(who: str, blueprint: Blueprint, instance: Instance, state: HostStat
         f"{who}: {instance.name} (pid {pid}) runs and listens on {', '.join(heard)}, and cluster.yml now wants {wanted}: "
         "it uses the new address only after a restart",
         hint=f"put the address in cluster.yml back; if the host really has a new address, stop its servers first ({stop}), "
+        "host by host, and deploy: the others learn the new address from it",
+    )
+
+
+def _announced(who: str, blueprint: Blueprint, instance: Instance, state: HostState) -> Iterator[ShardwrightError]:
+    """Refuse a new announced address for a running server: its peers, and its certificate, have the old one.
+
+    Both the guard and the configuration must say so. If only one does, it was edited, and the deploy repairs it.
+    """
+    now, pid = dict(state.announces).get(instance.name), server_process(instance, state, blueprint.manager)
+    wanted = blueprint.announce or instance.endpoint.host
+    if state.announce == blueprint.announce or now in (None, wanted):
+        return
+    if pid is None or not is_running(instance, state, blueprint.manager):
+        return
+    processes = ((one, server_process(one, state, blueprint.manager)) for one in blueprint.instances)
+    stop = "; ".join(_stop(blueprint, one, its_pid) for one, its_pid in processes if its_pid is not None)
+    yield PlanError(
+        "address-changed",
+        f"{who}: {instance.name} (pid {pid}) runs and announces {now}, and cluster.yml now wants {wanted}",
+        hint=f"put announce in cluster.yml back; if the host really has a new address, stop its servers first ({stop}), "
         "host by host, and deploy: the others learn the new address from it",
     )
 

@@ -46,7 +46,7 @@ def exports_of(spec: ClusterSpec, server: str, backup_clients: Sequence[str] = (
             path, more = normpath(f"/{rest}"), backup_clients if mount.target in spec.backups else ()
             known = found.setdefault(name.strip("[]"), {})
             export = known.setdefault(path, Export(path, crc32(path.encode()) % 65_535 + 1))
-            export.clients = sorted({*export.clients, host.address, *more})
+            export.clients = sorted({*export.clients, *host.addresses, *more})
             export.insecure |= not mount.options or "noresvport" in mount.options
     if server not in found:
         text = f"{spec.name} mounts nothing from {server}; its NFS servers: {', '.join(found) or 'none'}"
