@@ -277,7 +277,7 @@ OF_A_CLUSTER = {
             ]
             for n, name in ((1, "one"), (2, "two"))
         ),
-        stays="/directives$",
+        stays=r"/directives\b",
     ),
     "bundle": way(*({"engine.bundle": f"{n}/bundle.tar.gz"} for n in ("one", "two"))),
 }
