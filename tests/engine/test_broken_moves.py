@@ -21,7 +21,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
 
 pytestmark = pytest.mark.engine
-by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0"))
+by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))
 
 
 class Striking(Wrapping):

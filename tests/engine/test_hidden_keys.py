@@ -41,7 +41,7 @@ def about_keys(made: Lab) -> list[Finding]:
     return [finding for finding in made.verify(canary=False).findings if finding.code.startswith("keys-")]
 
 
-@releases("valkey-9.1", "redis-7.0", long=("valkey-8.1", "redis-8.0"))
+@releases("valkey-9.1", "redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))
 def test_verify_finds_them_and_its_hint_brings_them_back(
     tmp_path: Path, binary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -36,7 +36,7 @@ from shardwright.modes.cluster.control.converge import converge
 pytestmark = pytest.mark.engine
 
 
-@releases("valkey-9.1", "redis-8.0")
+@releases("valkey-9.1", "redis-8.0", long=("redis-8.8",))
 def test_a_move_under_a_limit_takes_as_long_as_its_bytes_ask_for(tmp_path: Path, binary: Path) -> None:
     """About 3 MB move at 1 MB a second, where they take a fraction of one without a limit."""
     with formed(tmp_path, 6, binary=binary) as made:
@@ -194,7 +194,7 @@ def test_a_key_whose_migrate_timed_out_and_was_done_all_the_same_is_moved(tmp_pa
         assert_nothing_lost(made, told, 2, least=20)
 
 
-@releases("redis-8.0")
+@releases("redis-8.0", long=("redis-8.8",))
 def test_a_key_that_can_not_be_moved_in_time_is_named_and_its_slot_repaired_by_the_next_run(
     tmp_path: Path, binary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -123,7 +123,7 @@ def tags(pairs: dict[str, str]) -> Iterator[str]:
             yield f"t{number}"
 
 
-@releases("redis-7.0", "valkey-8.1", "redis-8.0")
+@releases("redis-7.0", "valkey-8.1", "redis-8.0", long=("redis-8.8",))
 def test_other_servers_close_a_slot_with_keys_on_both_sides(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, binary=binary, password="pa$$w%rd#1") as made:
         leave_open(made)

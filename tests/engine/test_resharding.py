@@ -78,7 +78,7 @@ def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) 
         assert_alone_and_empty(made, (6, 7))
 
 
-@releases("valkey-9.1", "redis-8.0")
+@releases("valkey-9.1", "redis-8.0", long=("redis-8.8",))
 def test_a_replica_that_became_a_primary_starts_again_with_its_own_keys_alone(tmp_path: Path, binary: Path) -> None:
     """A reset empties the memory of a replica, and not its append-only file."""
     with formed(tmp_path, 6, binary=binary, settings={"appendonly": "yes"}) as made:
@@ -133,7 +133,7 @@ def test_a_leaving_host_is_emptied_and_stays_forgotten(tmp_path: Path, binary: P
         assert_kept(made, pairs)
 
 
-@releases("redis-7.0", "valkey-9.1")
+@releases("redis-7.0", "valkey-9.1", long=("redis-8.8",))
 @pytest.mark.long
 def test_all_hosts_are_replaced_at_once(tmp_path: Path, binary: Path) -> None:
     """The hosts that hold the data and those that are to hold it know nothing of one another at first."""
@@ -256,7 +256,7 @@ def _killing(made: Lab, victim: Server) -> Watching:
     return Watching(made, after=kill)
 
 
-@releases("redis-8.0")
+@releases("redis-8.0", long=("redis-8.8",))
 def test_a_key_on_both_nodes_stops_its_slot_and_is_reported(tmp_path: Path, binary: Path) -> None:
     with formed(tmp_path, 6, binary=binary) as made:
         fill(made)
@@ -279,7 +279,7 @@ def test_a_key_on_both_nodes_stops_its_slot_and_is_reported(tmp_path: Path, bina
         one.close()
 
 
-@releases("redis-7.0", "valkey-9.1")
+@releases("redis-7.0", "valkey-9.1", long=("redis-8.8",))
 def test_another_machine_takes_the_place_of_a_dead_one(tmp_path: Path, binary: Path) -> None:
     with formed(tmp_path, 7, binary=binary, timeout=SHORT) as made:
         pairs = fill(made)
@@ -331,7 +331,7 @@ def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
         assert_alone_and_empty(made, (dead,))
 
 
-@releases("redis-7.0", "valkey-9.1")
+@releases("redis-7.0", "valkey-9.1", long=("redis-8.8",))
 def test_a_lost_shard_is_given_up_only_with_consent(tmp_path: Path, binary: Path) -> None:
     with formed(tmp_path, 8, binary=binary, settings={"cluster-require-full-coverage": "no"}, timeout=SHORT) as made:
         pairs = fill(made)

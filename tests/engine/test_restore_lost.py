@@ -97,13 +97,13 @@ def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
         assert site.clients().exists(*KEYS) == 0
 
 
-@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0"))
+@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0", "redis-8.8"))
 def test_two_lost_shards_come_back_together(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, 5, replicas=0, password=PASSWORD, binary=binary) as made:
         assert_comes_back(saved(Site(made, tmp_path, "lost", replicas=0)), 8_000, 16_000)
 
 
-@releases("valkey-9.1", long=("redis-7.0", "valkey-8.1", "redis-8.0"))
+@releases("valkey-9.1", long=("redis-7.0", "valkey-8.1", "redis-8.0", "redis-8.8"))
 @pytest.mark.parametrize("phase", ["give up lost shards", "assign slots"])
 def test_a_new_primary_restarts_with_all_keys(
     tmp_path: Path, binary: Path, phase: str, monkeypatch: pytest.MonkeyPatch

@@ -118,6 +118,8 @@ def test_settings_that_the_data_do_not_fit_stop_one_server_only(tmp_path: Path) 
         pytest.param(("redis", "7.0"), ("valkey", "9.1"), id="redis-7.0-to-valkey-9.1"),
         pytest.param(("redis", "7.0"), ("valkey", "8.1"), id="redis-7.0-to-valkey-8.1"),
         pytest.param(("redis", "7.0"), ("redis", "8.0"), id="redis-7.0-to-8.0"),
+        pytest.param(("redis", "7.0"), ("redis", "8.8"), id="redis-7.0-to-8.8", marks=pytest.mark.long),
+        pytest.param(("redis", "8.0"), ("redis", "8.8"), id="redis-8.0-to-8.8", marks=pytest.mark.long),
         pytest.param(("valkey", "8.1"), ("valkey", "9.1"), id="valkey-8.1-to-9.1"),
     ],
 )

@@ -190,7 +190,7 @@ def give_users(machine: Machine) -> None:
     assert not any(logs_in("127.0.0.1", port, PASSWORD) for port in machine.running)
 
 
-@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0"))
+@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0", "redis-8.8"))
 def test_an_open_deployment_gets_a_password_and_then_users(machine: Machine) -> None:
     give_users(machine)
     shop = {"username": "shop", "password": WORDS["shop"]}

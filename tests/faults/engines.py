@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 from dataclasses import replace
 
-from tests.kit.releases import CACHE, Missing, release
+from tests.kit.releases import CACHE, release
 
 from shardwright.platforms.hosts.bundle.archive import describe, read_bundle, write_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
@@ -16,20 +15,8 @@ ENGINES = ("valkey", "redis-7.0", "redis-8.8")
 
 
 def redis_program(engine):
-    """The server of a Redis engine. Redis 8.8 comes from conda-forge, unless it is installed."""
-    series = engine.removeprefix("redis-")
-    try:
-        return release("redis", series).resolve()
-    except Missing:
-        if series != "8.8" or not shutil.which("micromamba"):
-            raise
-    prefix = CACHE / "conda-redis-8.8"
-    if not (prefix / "bin/redis-server").exists():
-        words = ["micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", "redis-server=8.8"]
-        done = subprocess.run(words, capture_output=True, text=True, timeout=600)
-        if done.returncode:
-            raise Missing(f"no Redis 8.8 from conda-forge: {done.stderr[-200:]}")
-    return prefix / "bin/redis-server"
+    """The server of a Redis engine."""
+    return release("redis", engine.removeprefix("redis-")).resolve()
 
 
 def install_redis(program, prefix):

@@ -28,6 +28,7 @@ Release = tuple[str, str]
 VERSIONS: dict[Release, str] = {
     ("valkey", "9.1"): "9.1.2",
     ("valkey", "8.1"): "8.1.1",
+    ("redis", "8.8"): "8.8.0",
     ("redis", "8.0"): "8.0.2",
     ("redis", "7.0"): "7.0.15",
 }

@@ -1,8 +1,8 @@
-"""The real servers for tests, by product and version: the bundled Valkey 9.1, installed ones, and those of Debian.
+"""The real servers for tests, by product and version: the bundled Valkey 9.1, installed ones, those of Debian and conda-forge.
 
-If a release is missing, it is made like a user would do it: as a bundle of signed Debian packages, installed in the
-user's cache. If that fails, the test is skipped with the reason. `SHARDWRIGHT_TEST_SERVERS` can name more binaries,
-separated by colons.
+If a release is missing, it is installed in the user's cache: as a bundle of signed Debian packages, or else from
+conda-forge with micromamba. If that fails, the test is skipped with the reason. `SHARDWRIGHT_TEST_SERVERS` can name more
+binaries, separated by colons.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "shardwright-test"
 SUITES = {("redis", "7.0"): "bookworm", ("redis", "8.0"): "trixie", ("valkey", "8.1"): "trixie"}
-"""The Debian suite for each release."""
-RELEASES = (("valkey", "9.1"), ("redis", "7.0"), ("valkey", "8.1"), ("redis", "8.0"))
-"""The releases that this project is tested with: the newest, the oldest, then the others."""
+"""The Debian suite for each release. All others come from conda-forge."""
+RELEASES = (("valkey", "9.1"), ("redis", "7.0"), ("valkey", "8.1"), ("redis", "8.0"), ("redis", "8.8"))
+"""The releases that this project is tested with: the newest Valkey, the oldest Redis, then the others."""
 
 
 def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
@@ -41,11 +41,11 @@ def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
 
 NAMES = tuple("-".join(release) for release in RELEASES)
 each_release = releases(*NAMES[:2], long=NAMES[2:])
-"""Run a test with the newest and the oldest release, and with ``--long`` with all."""
+"""Run a test with the newest Valkey and the oldest Redis, and with ``--long`` with all."""
 
 
 def long_if_between(release: tuple[str, str]) -> list[pytest.MarkDecorator]:
-    """The marks of a test on real servers of this release: only the newest and the oldest run without ``--long``."""
+    """The marks of a test on real servers of this release: only the first two of `RELEASES` run without ``--long``."""
     return [pytest.mark.long] * (release in RELEASES[2:])
 
 
@@ -68,7 +68,7 @@ def release(product: str, series: str) -> Path:
         if found.exists() and product in found.name and version(found).startswith(f"{series}."):
             return found
     if (product, series) not in SUITES:
-        raise Missing(f"no {product} {series} here; name one by SHARDWRIGHT_TEST_SERVERS")
+        return of_conda(product, series)
     return _made(product, series, SUITES[product, series])
 
 
@@ -78,6 +78,27 @@ def release_or_skip(product: str, series: str) -> Path:
         return release(product, series)
     except Missing as missing:
         pytest.skip(str(missing))
+
+
+def of_conda(product: str, series: str) -> Path:
+    """The server of conda-forge, installed once for all tests of this user. Its libraries are in ``../lib``.
+
+    Raises:
+        Missing: it can't be installed.
+    """
+    prefix = CACHE / f"conda-{product}-{series}"
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / "conda.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not any(prefix.glob(f"conda-meta/{product}-server-*.json")):
+            if shutil.which("micromamba") is None:
+                raise Missing(f"no {product} {series} and no micromamba here; name one by SHARDWRIGHT_TEST_SERVERS")
+            shutil.rmtree(prefix, ignore_errors=True)
+            words = ["micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", f"{product}-server={series}"]
+            done = subprocess.run(words, capture_output=True, text=True, timeout=600)
+            if done.returncode:
+                raise Missing(f"no {product} {series} from conda-forge: {done.stderr[-200:]}")
+    return prefix / "bin" / f"{product}-server"
 
 
 def version(server: Path) -> str:

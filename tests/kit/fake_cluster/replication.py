@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .server import FakeServer
 
 RDB_VERSIONS = {
-    "redis": (((8, 0), 13), ((7, 4), 12), ((7, 2), 11), ((0, 0), 10)),
+    "redis": (((8, 8), 14), ((8, 6), 13), ((7, 4), 12), ((7, 2), 11), ((0, 0), 10)),
     "valkey": (((9, 0), 80), ((0, 0), 11)),
 }
 """The RDB version that each product writes, starting with the given release.
