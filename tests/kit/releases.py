@@ -1,4 +1,4 @@
-"""The real servers for tests, by product and version: the bundled Valkey 9.1, installed ones, those of Debian and conda-forge.
+"""The real servers for tests, by product and version: the bundled Valkey 9.1, installed ones, and downloaded ones.
 
 If a release is missing, it is installed in the user's cache: as a bundle of signed Debian packages, or else from
 conda-forge with micromamba. If that fails, the test is skipped with the reason. `SHARDWRIGHT_TEST_SERVERS` can name more

@@ -324,6 +324,7 @@ OF_HOSTS = {
     "version": values("engine.version", "7.0", ">=7,<9"),
     "version that apt lacks": values("engine.version", "8.8", refused="engine-not-offered"),
     "suite": values("engine.suite", "bookworm", "stable"),
+    "program": values("engine.program", "/usr/bin/redis-server", "/bin/redis-server"),
     "exports": way(*({"storage": [one]} for one in _EXPORTS), refused="mount-hides-data"),
     "mounts": way(*({"mounts": [one]} for one in _MOUNTS), stays="/mnt/[12]"),
     "product": values("engine.product", "valkey", "bundled", final="upgrade-path"),  # last: the hosts stay like this

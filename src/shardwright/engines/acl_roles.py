@@ -13,6 +13,8 @@ from functools import cache, lru_cache
 from importlib.resources import files
 from typing import Any
 
+from shardwright.engines.version import Version
+
 
 class Role(StrEnum):
     """The purpose of a user. A user with role `NONE` can't log in."""
@@ -67,23 +69,44 @@ def _without_more_than_all(patterns: Sequence[str]) -> Sequence[str]:
 def grants(rules: str) -> tuple[frozenset[str], frozenset[str]]:
     """What rules allow, whatever their wording: patterns of keys and channels, and commands.
 
-    The patterns include selectors, which shardwright never sets. Results are cached, because most servers of a cluster
-    have the same rules.
+    The patterns include selectors, which shardwright never sets, and `_later_rules`. Results are cached, because most
+    servers of a cluster have the same rules.
     """
     words = rules.split()
     patterns = (word.replace("%RW~", "~", 1) for word in words if word[:1] in ("~", "%", "&", "("))
-    return frozenset(patterns), allowed(words)
+    return frozenset(patterns) | _later_rules(words), allowed(words)
 
 
-def is_known(rule: str) -> bool:
-    """Whether any supported server has the command or category of a rule such as ``+get`` or ``-@admin``."""
+def _later_rules(words: Iterable[str]) -> frozenset[str]:
+    """The last rule for each command and category that Redis 7.0 does not have. Later servers keep these as written.
+
+    `allowed` does not know their categories, so it would miss the effect of ``-hpttl`` after ``+@read``.
+    """
+    rules: dict[str, str] = {}
+    for word in words:
+        sign, name = word[:1], word[1:].lower()
+        if sign not in ("+", "-"):
+            continue
+        rules = {other: rule for other, rule in rules.items() if name not in ("@all", other.partition("|")[0])}
+        if name not in _first_names():
+            rules[name] = sign + name
+    return frozenset(rules.values())
+
+
+def first_series(product: str, rule: str) -> tuple[int, int] | None:
+    """The first series of `product` with the command or category of a rule, such as ``+get``; None if none has it."""
     name = rule[1:].lower()
-    return name == "@all" or name[1:] in _categories() if name.startswith("@") else name in _commands()
+    if name in _first_names():
+        return 7, 0
+    for series, added in _read("commands")["later"][product].items():
+        if name in added:
+            return Version.parse(series).series
+    return None
 
 
 def names() -> tuple[str, ...]:
     """All commands and categories, as written in rules."""
-    return (*sorted(_commands()), "@all", *(f"@{name}" for name in _categories()))
+    return tuple(sorted(_first_names() | _later_names()))
 
 
 def allowed(rules: Iterable[str]) -> frozenset[str]:
@@ -113,7 +136,19 @@ def _leaves() -> frozenset[str]:
 
 @cache
 def _commands() -> frozenset[str]:
-    return frozenset(_read("commands")["later"]).union(*_categories().values())
+    return frozenset(name for name in names() if not name.startswith("@"))
+
+
+@cache
+def _first_names() -> frozenset[str]:
+    """The commands and categories of Redis 7.0, which all supported servers have."""
+    return frozenset({"@all", *(f"@{name}" for name in _categories())}).union(*_categories().values())
+
+
+@cache
+def _later_names() -> frozenset[str]:
+    products = _read("commands")["later"].values()
+    return frozenset(name for series in products for added in series.values() for name in added)
 
 
 @cache

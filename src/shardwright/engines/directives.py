@@ -24,7 +24,7 @@ class Directive:
         kind: ``bool``, ``int``, ``octal``, ``memory``, ``memory-or-percent``, ``enum``, ``string`` or ``special``.
         live: whether `CONFIG SET` can change it; otherwise it needs a restart.
         default: value without a configuration; None if it depends on the machine.
-        values: values of an enum.
+        values: values of an enum; for `notify-keyspace-events`, the letters that Redis 7.0 does not have.
         span: lowest and highest integer.
         words: whether it has several arguments in the file (``save 3600 1``), which must not be quoted as one.
         alias: the current name, if this is an old one.
@@ -93,6 +93,18 @@ def tables_in(product: str, wanted: Version | VersionRange) -> tuple[Table, ...]
     if touched:
         return touched
     return (table(product, wanted.low),)
+
+
+def is_newer_than_known(product: str, wanted: Version | VersionRange) -> bool:
+    """Whether a version, or all of a range, is newer than every table. Only the server knows what it accepts then."""
+    oldest = wanted if isinstance(wanted, Version) else wanted.low
+    return oldest.series > tables(product)[-1].version.series
+
+
+def newer_advice(product: str) -> str:
+    """How to get a name past the checks if only a version that is newer than all tables has it."""
+    major, minor = tables(product)[-1].version.series
+    return f'if it is new after {product} {major}.{minor}, ask for version ">{major}.{minor}"'
 
 
 def _guess(chosen: Table) -> Table:

@@ -116,12 +116,17 @@ class Engine:
         return since is not None and version.series >= since
 
     def check_range(self, wanted: VersionRange) -> tuple[Problem, ...]:
-        """A problem if no released series is in the range. Series newer than those known here are accepted."""
+        """A problem if no supported series is in the range. Series newer than those known here are accepted."""
         newest = self.series[-1]
         newer = [(newest[0], newest[1] + n) for n in range(1, 20)] + [(newest[0] + n, 0) for n in range(1, 5)]
         if any(wanted.touches(s) for s in (*self.series, *newer)):
             return ()
         known = ", ".join(f"{a}.{b}" for a, b in self.series)
+        oldest = Version(*self.series[0])
+        if wanted.high is not None and wanted.high <= oldest:
+            found = f"{self.name} {wanted}, which is not supported"
+            least = f"{self.title} {oldest.major}.{oldest.minor} or newer"
+            return (Problem("version-not-supported", "engine.version", found, least, f'write "any" or one of {known}'),)
         hint = f'write "any" or one of the series; {self.title} {known}'
         problem = Problem("version-not-released", "engine.version", f"{self.name} {wanted}", known, hint)
         return (problem,)
@@ -201,9 +206,13 @@ def engine_of(name: str) -> Engine:
 def identify_binary(output: str) -> tuple[str, Version]:
     """Product and version of a binary, from its `--version` output. Its file name proves nothing.
 
+    Valkey 7.2 is the only release that does not print its name.
+
     Raises:
         ObservationError: ``engine-unrecognised``.
     """
+    if nameless := re.search(r"^Server v=(7\.2\.\d+\S*)", output, re.MULTILINE):
+        return "valkey", Version.parse(nameless[1])
     found = re.search(r"\b(redis|valkey)(?: server v=|[- ]server |-cli )(\d+\.\d+\.\d+\S*)", output, re.IGNORECASE)
     if found is None:
         said = output.strip()[:200] or "nothing"

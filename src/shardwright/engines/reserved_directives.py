@@ -1,4 +1,4 @@
-"""Directives that shardwright writes itself, and what to set in `cluster.yml` instead.
+"""Directives that shardwright writes itself or does not offer, and what to set in `cluster.yml` instead.
 
 Knows no versions: a reserved name is rejected even if the server does not know it.
 `appendonly`, `save` and related directives could be plain settings, but they must change in a fixed order: first on the
@@ -11,14 +11,14 @@ from collections.abc import Mapping
 from types import MappingProxyType
 
 _NEVER = "not offered"
-_DERIVED = "derived from the hosts section"
+_DERIVED = "written for every node"
 
 OWNED: Mapping[str, str] = MappingProxyType(
     {
         "port": "hosts[].ports",
         "bind": "hosts[].address",
-        "bind-source-addr": "hosts[].address",
-        "protected-mode": "security",
+        "bind-source-addr": _NEVER,
+        "protected-mode": _DERIVED,
         "cluster-enabled": _DERIVED,
         "cluster-config-file": _DERIVED,
         "cluster-bus-port-protected-mode": "tls",
@@ -31,18 +31,18 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "replica-announce-port": "hosts[].ports",
         "slave-announce-ip": "hosts[].announce",
         "slave-announce-port": "hosts[].ports",
-        "availability-zone": "hosts[].zone",
+        "availability-zone": _NEVER,
         "dir": "paths.data",
-        "logfile": "paths.log",
-        "syslog-enabled": "paths.log",
-        "syslog-ident": "paths.log",
-        "syslog-facility": "paths.log",
-        "pidfile": "paths.run",
-        "unixsocket": "paths.run",
-        "unixsocketperm": "paths.run",
-        "unixsocketgroup": "paths.run",
-        "daemonize": "service_manager",
-        "supervised": "service_manager",
+        "logfile": _NEVER,
+        "syslog-enabled": _NEVER,
+        "syslog-ident": _NEVER,
+        "syslog-facility": _NEVER,
+        "pidfile": _DERIVED,
+        "unixsocket": _NEVER,
+        "unixsocketperm": _NEVER,
+        "unixsocketgroup": _NEVER,
+        "daemonize": _DERIVED,
+        "supervised": _DERIVED,
         "requirepass": "security.password",
         "masterauth": "security.password",
         "primaryauth": "security.password",
@@ -53,9 +53,18 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "appendonly": "persistence.aof",
         "appendfsync": "persistence.fsync",
         "save": "persistence.save",
-        "appendfilename": "persistence",
-        "appenddirname": "persistence",
-        "dbfilename": "persistence",
+        "appendfilename": _NEVER,
+        "appenddirname": _NEVER,
+        "dbfilename": _NEVER,
+        "tls-port": "tls.port_offset",
+        "tls-cluster": "tls",
+        "tls-replication": "tls",
+        "tls-ca-cert-file": "tls.ca",
+        "tls-cert-file": "tls.cert",
+        "tls-key-file": "tls.key",
+        "tls-auth-clients": "tls.auth_clients",
+        "tls-auth-clients-user": "tls.certificate_users",
+        "tls-expected-peer-name": "tls.peer_name",
         "include": _NEVER,
         "loadmodule": "modules",
         "rename-command": _NEVER,
@@ -64,11 +73,21 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "enable-module-command": _NEVER,
     }
 )
-_PREFIXES: Mapping[str, str] = MappingProxyType(
-    {"tls-": "tls", "cluster-announce-": "hosts[].address", "rdma-": _NEVER}
-)
+_PREFIXES = ("tls-", "cluster-announce-", "rdma-")
+"""Directives that start like this are not offered, unless they are in `OWNED`."""
+_LOG = "with systemd, servers log to the journal; in pods, to the container's log; otherwise to files in paths.log"
+_SOCKET = "servers listen only on TCP ports: shardwright has no field for a Unix socket"
+_FILE_NAME = "the data must have the usual file names; paths.data sets only their directory"
+_OWN_PORTS = "servers announce the ports that they listen on; on Kubernetes, see kubernetes.expose"
 _WHY_NEVER: Mapping[str, str] = MappingProxyType(
     {
+        **dict.fromkeys(("logfile", "syslog-enabled", "syslog-ident", "syslog-facility"), _LOG),
+        **dict.fromkeys(("unixsocket", "unixsocketperm", "unixsocketgroup"), _SOCKET),
+        **dict.fromkeys(("appendfilename", "appenddirname", "dbfilename"), _FILE_NAME),
+        **dict.fromkeys(
+            ("cluster-announce-port", "cluster-announce-bus-port", "cluster-announce-tls-port"), _OWN_PORTS
+        ),
+        "availability-zone": "shardwright does not tell servers their zone: hosts[].zone only decides where they run",
         "include": "the server silently ignores a missing file; write its settings here",
         "rename-command": "shardwright needs the original names of commands; to restrict clients, use the section "
         "users",
@@ -84,7 +103,7 @@ def owner(name: str) -> str | None:
     lower = name.lower()
     if lower in OWNED:
         return OWNED[lower]
-    return next((field for prefix, field in _PREFIXES.items() if lower.startswith(prefix)), None)
+    return _NEVER if lower.startswith(_PREFIXES) else None
 
 
 def advice(name: str) -> str:

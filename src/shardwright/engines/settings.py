@@ -3,7 +3,8 @@
 Without this check, mistakes would show only when a server starts. Pure: it uses only the tables of directives, and does
 not judge whether a value is wise.
 For a range of versions, a setting is valid if any version in the range accepts it. Messages are about the newest one.
-The setting is checked again when the host's version is known.
+The setting is checked again when the host's version is known. A version that is newer than all tables may have more
+directives and values: these get a warning, and the server judges them.
 """
 
 from __future__ import annotations
@@ -12,11 +13,16 @@ import difflib
 import re
 
 from shardwright.engines import reserved_directives, values
-from shardwright.engines.directives import Table, tables, tables_in
+from shardwright.engines.directives import Table, is_newer_than_known, newer_advice, tables, tables_in
 from shardwright.engines.product import Engine
 from shardwright.engines.quoting import quote
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import Problem
+
+UNCHECKED = "setting-unchecked"
+"""The one code of `check_setting` that is only a warning."""
+_OF_DEBIAN = {"redis": Version(8, 0), "valkey": Version(9, 1)}
+"""The newest tables that were read from Debian's builds."""
 
 
 def check_setting(engine: Engine, version: Version | VersionRange, name: str, value: str) -> tuple[Problem, ...]:
@@ -33,23 +39,25 @@ def check_setting(engine: Engine, version: Version | VersionRange, name: str, va
 
     Returns:
         Problems with codes ``setting-owned``, ``setting-unknown``, ``setting-not-in-version``, ``setting-value``,
-        ``setting-control-character``, ``setting-refused-by-build``.
+        ``setting-control-character``, ``setting-refused-by-build``, and `UNCHECKED`.
     """
     if not re.fullmatch(r"[A-Za-z0-9_-]{1,80}", name):
         return (_problem("setting-unknown", name, repr(name[:60]), "a directive's name"),)
     if reserved_directives.owner(name) is not None:
-        return (
-            _problem(
-                "setting-owned", name, name.lower(), "shardwright writes it itself", reserved_directives.advice(name)
-            ),
-        )
+        wanted = "a directive that shardwright does not reserve"
+        return (_problem("setting-owned", name, name.lower(), wanted, reserved_directives.advice(name)),)
     if bad := re.search(r"[\x00-\x08\x0a-\x1f\x7f]", value):
         place = f"{len(value)} characters, {bad[0]!a} at position {bad.start()}"
         return (_problem("setting-control-character", name, place, "one line of text", "remove it"),)
     *older, newest = tables_in(engine.product, version)
     if any(table.get(name) and not _check(engine, table, name, value) for table in older):
         return ()
-    return _check(engine, newest, name, value)
+    problems = _check(engine, newest, name, value)
+    if problems and _is_unchecked(engine, version, newest, name, value):
+        found = f"{name.lower()} {value[:80]}, which {newest.series} does not accept"
+        hint = "shardwright has no table of this version, so the servers judge it: they do not start if it is wrong"
+        return (_problem(UNCHECKED, name, found, f"a setting of {engine.product} {version}", hint),)
+    return problems
 
 
 def config_line(engine: Engine, version: Version | VersionRange, name: str, value: str) -> str:
@@ -69,14 +77,31 @@ def is_live(engine: Engine, version: Version, name: str) -> bool:
 def same(engine: Engine, version: Version, name: str, wanted: str, found: str) -> bool:
     """Whether the value `wanted` in the spec is the same as `found` in `CONFIG GET`: 1gb is 1073741824."""
     directive = tables_in(engine.product, version)[-1].get(name)
-    return values.same(directive, wanted, found) if directive else wanted == found
+    return values.same(directive, wanted, found) if directive else values.same_unknown(wanted, found)
+
+
+def _is_unchecked(engine: Engine, version: Version | VersionRange, table: Table, name: str, value: str) -> bool:
+    """Whether a series without a table may accept what the older `table` does not.
+
+    Between two tables, the later one must accept it. After the last, only the syntax of numbers and sizes is certain.
+    """
+    if is_newer_than_known(engine.product, version):
+        directive = table.get(name)
+        return directive is None or directive.kind in ("enum", "special")
+    following = next((later for later in tables(engine.product) if later.version > table.version), None)
+    if following is None or _check(engine, following, name, value):
+        return False
+    between = [series for series in engine.series if table.version.series < series < following.version.series]
+    if isinstance(version, Version):
+        return version.series in between
+    return any(map(version.touches, between))
 
 
 def _check(engine: Engine, table: Table, name: str, value: str) -> tuple[Problem, ...]:
     directive = table.get(name)
     if directive is None:
         return (_unknown(engine, table, name),)
-    for refused, reason in directive.refuses if engine.name == "bundled" else ():
+    for refused, reason in _refused_by_debian(table.product, name) if engine.name == "bundled" else ():
         if value.lower() == refused:
             found = f"{name} {value}"
             return (_problem("setting-refused-by-build", name, found, "another value", reason),)
@@ -84,7 +109,24 @@ def _check(engine: Engine, table: Table, name: str, value: str) -> tuple[Problem
     if wrong is None:
         return ()
     wanted, hint = wrong
+    if later := _first_to_accept(table, name, value):
+        hint = f'ask for version ">={later.version.major}.{later.version.minor}", or choose another value'
     return (_problem("setting-value", name, repr(value[:80]), wanted, hint),)
+
+
+def _refused_by_debian(product: str, name: str) -> tuple[tuple[str, str], ...]:
+    """The values that bundles reject, with the reasons. Bundles are made of Debian's builds."""
+    directive = tables_in(product, _OF_DEBIAN[product])[-1].get(name)
+    return directive.refuses if directive else ()
+
+
+def _first_to_accept(table: Table, name: str, value: str) -> Table | None:
+    """The first table after `table` that accepts the value; None if there is none."""
+    for later in tables(table.product):
+        directive = later.get(name)
+        if later.version > table.version and directive is not None and values.check(directive, value) is None:
+            return later
+    return None
 
 
 def _unknown(engine: Engine, table: Table, name: str) -> Problem:
@@ -101,7 +143,7 @@ def _unknown(engine: Engine, table: Table, name: str) -> Problem:
     if of_all and of_all[0] not in near and reserved_directives.owner(of_all[0]) is not None:
         hint = f"did you mean {of_all[0]}? then {reserved_directives.advice(of_all[0])}"
     else:
-        hint = f"did you mean {near[0]}?" if near else "remove it"
+        hint = f"did you mean {near[0]}?" if near else f"remove it; {newer_advice(engine.product)}"
     guess = "" if table.known else " (nearest table to the wanted version)"
     return _problem("setting-unknown", name, lower, f"a directive of {table.series}{guess}", hint)
 
@@ -109,7 +151,7 @@ def _unknown(engine: Engine, table: Table, name: str) -> Problem:
 def _elsewhere(engine: Engine, table: Table, holders: list[Table]) -> str:
     own = [t.version.series for t in holders if t.product == engine.product]
     if not own:
-        return f"remove it, or choose {holders[0].product}"
+        return f"remove it, or choose {holders[0].product}; {newer_advice(engine.product)}"
     if min(own) > table.version.series:
         return f'remove it, or ask for version ">={min(own)[0]}.{min(own)[1]}"'
     return f"remove it; last known to {engine.product} {max(own)[0]}.{max(own)[1]}"

@@ -23,7 +23,10 @@ _UNITS = {
 }
 _SIZE_RULE = "whole bytes, or k, m, g (powers of 1,000) or kb, mb, gb (powers of 1,024)"
 _CLASSES = {"normal": "normal", "slave": "replica", "replica": "replica", "pubsub": "pubsub"}
-_ALL_EVENTS = set("g$lshzxetd")
+_EVENTS = "KEg$lshzxetdmnA"
+"""The letters of `notify-keyspace-events` that all versions have."""
+_ALL_EVENTS = set("g$lshzxetda")
+"""The letters that ``A`` stands for, as far as a version has them."""
 
 
 def check(directive: Directive, value: str) -> tuple[str, str] | None:
@@ -41,8 +44,8 @@ def check(directive: Directive, value: str) -> tuple[str, str] | None:
     if directive.name == "client-output-buffer-limit":
         return _buffer_limits(value)
     if directive.name == "notify-keyspace-events":
-        good = re.fullmatch(r"[KEg$lshzxetdmnA]*", value)
-        return None if good else ("letters out of KEg$lshzxetdmnA", "quote it; for example Ex")
+        letters = _EVENTS + "".join(directive.values)
+        return None if set(value) <= set(letters) else (f"letters out of {letters}", "quote it; for example Ex")
     return None
 
 
@@ -75,8 +78,14 @@ def same(directive: Directive, wanted: str, found: str) -> bool:
         want = _limits(wanted)
         return want is not None and all(have.get(name) == limits for name, limits in want.items())
     if directive.name == "notify-keyspace-events":
-        return _events(wanted) == _events(found)
+        return _events(directive, wanted) == _events(directive, found)
     return wanted.split() == found.split() and (directive.words or directive.kind == "special")
+
+
+def same_unknown(wanted: str, found: str) -> bool:
+    """Like `same`, for a directive that no table has. Servers show sizes in bytes, and words in lower case."""
+    size = bytes_of(wanted)
+    return found in (wanted, wanted.lower()) or (size is not None and found == str(size))
 
 
 def _bool_hint(value: str) -> str:
@@ -170,6 +179,7 @@ def _limits(value: str) -> dict[str, tuple[int, int, int]] | None:
     return limits
 
 
-def _events(text: str) -> set[str]:
+def _events(directive: Directive, text: str) -> set[str]:
     letters = set(text)
-    return (letters - {"A"}) | (_ALL_EVENTS if "A" in letters else set())
+    every = _ALL_EVENTS & {*_EVENTS, *directive.values}
+    return (letters - {"A"}) | (every if "A" in letters else set())

@@ -7,9 +7,11 @@ reported. Rules for disks are in `storage`, rules for passwords in `security`.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import groupby
 
-from shardwright.engines import ENGINES, VersionRange, advisories, check_setting, engine_of
+from shardwright.engines import BUNDLED, ENGINES, VersionRange, advisories, check_setting, engine_of
+from shardwright.engines.settings import UNCHECKED
 from shardwright.spec import addresses
 from shardwright.spec.draft import Draft
 from shardwright.spec.failure_domains import Key, room, widest
@@ -189,10 +191,6 @@ def _engine(draft: Draft) -> None:
     engine, wanted = engine_of(section.product), VersionRange.parse(section.version)
     for problem in engine.check_range(wanted):
         draft.refuse(problem.code, ("engine", "version"), problem.found, problem.wanted, problem.hint)
-    if section.bundle and section.product != "bundled":
-        draft.refuse("bundle-not-bundled", ("engine", "bundle"), f"a bundle, and product {section.product}", "bundled")
-    if section.suite and section.product == "bundled":
-        draft.refuse("suite-bundled", ("engine", "suite"), "a suite, and product bundled", "redis or valkey")
     if section.version.lstrip("= ") == str(wanted.low):
         for known in advisories(engine, wanted.low):
             found = f"{engine.title} {wanted.low}: {known.code}, {known.reason}"
@@ -205,6 +203,8 @@ def _settings(draft: Draft) -> None:
         return
     # Without a valid engine, a setting is wrong only if every engine refuses it.
     engines = [engine_of(section.product)] if section is not None else [*ENGINES.values()]
+    if section is not None and section.bundle:
+        engines = [replace(engines[0], name=BUNDLED.name)]  # we know how bundles are built
     wanted = VersionRange.parse(section.version if section is not None else "any")
     before = len(draft.problems)
     for name, value in settings.items():
@@ -214,8 +214,11 @@ def _settings(draft: Draft) -> None:
             break
         answers = [check_setting(engine, wanted, name, value) for engine in engines]
         for problem in () if () in answers else answers[0]:
-            whole_key = problem.code != "setting-value"
             at = ("settings", name)
+            if problem.code == UNCHECKED:
+                draft.warn(problem.code, at, problem.found, problem.wanted, problem.hint)
+                continue
+            whole_key = problem.code != "setting-value"
             pasted = None if whole_key else look_alike(value, "", 0)
             hint = f"it has {pasted.found}: {pasted.hint}" if pasted else problem.hint
             draft.refuse(problem.code, at, problem.found, problem.wanted, hint, key=whole_key)

@@ -159,11 +159,11 @@ def _engine(draft: Draft, section: KubernetesSection | None) -> None:
     engine = draft.get("engine", EngineSection)
     if engine is None or section is None:
         return
-    bundled = engine.product == Product.BUNDLED and not section.image
+    bundled = (engine.product == Product.BUNDLED or bool(engine.bundle)) and not section.image
     if not section.image and not (bundled and section.nodes):
         hint = "add  image: docker.io/valkey/valkey:9.1;  or  engine: bundled  and the nodes that get it by ssh"
         draft.refuse("field-missing", ("kubernetes", "image"), "nothing", "an image of the server", hint)
-    for name in ("suite",) if bundled else ("bundle", "suite"):
+    for name in ("suite", "program") if bundled else ("bundle", "suite", "program"):
         if getattr(engine, name):
             hint = "the image holds the engine: kubernetes.image"
             draft.refuse("not-on-kubernetes", ("engine", name), name, "none with platform: kubernetes", hint, key=True)

@@ -17,6 +17,7 @@ from shardwright.model.secret import Secret
 from shardwright.spec import (
     addresses,
     checks,
+    engine_source,
     firewall,
     kubernetes,
     mappings,
@@ -132,7 +133,9 @@ def loads(
         addresses.resolve(made, look_up)
         sentinel.settle(made)
         standalone.settle(made)
+        engine_source.settle(made)
         checks.check(made)
+        engine_source.check(made)
         storage.check(made)
         kubernetes.check(made)
         tls.check(made)
@@ -164,7 +167,9 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
     bundle = str(spec_security.local_path(made, engine.bundle)) if engine.bundle else None
     return ClusterSpec(
         name=at["name"],
-        engine=EngineChoice(Product(engine.product), engine.version, bundle, engine.suite or None),
+        engine=EngineChoice(
+            Product(engine.product), engine.version, bundle, engine.suite or None, program=engine.program or None
+        ),
         shards=at["shards"],
         replicas=at["replicas"],
         hosts=tuple(_host(made, index, host) for index, host in made.hosts),

@@ -87,6 +87,13 @@ class EngineChoice:
     bundle: str | None = None
     suite: str | None = None
     """Another Debian suite to install from, such as ``bookworm-backports``; None: the suites of the host."""
+    program: str | None = None
+    """Path of a server that the user provides on the hosts."""
+
+    @property
+    def from_bundle(self) -> bool:
+        """Whether the servers come from a bundle: the default one, or the one in `bundle`."""
+        return self.product is Product.BUNDLED or self.bundle is not None
 
 
 @dataclass(frozen=True, slots=True)

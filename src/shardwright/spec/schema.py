@@ -63,6 +63,7 @@ class EngineSection(Section):
     )
     bundle: PathText = Field(default="", description="path of a bundle")
     suite: DomainText = Field(default="", description="a Debian suite, such as bookworm-backports")
+    program: PathText = Field(default="", description="path of your own server on the hosts")
 
     @model_validator(mode="before")
     @classmethod

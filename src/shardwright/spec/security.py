@@ -302,6 +302,7 @@ def _files(draft: Draft) -> None:
     engine = draft.get("engine", EngineSection)
     if engine is not None and engine.bundle and not (path := local_path(draft, engine.bundle)).is_file():
         hint = f"correct the path, or build it: shardwright bundle build --output {shlex.quote(str(path))}"
+        hint += " --product redis" if engine.product == "redis" else ""
         draft.refuse("bundle-missing", ("engine", "bundle"), f"no file {path}", "a bundle", hint)
     told: set[tuple[str, str]] = set()
     for index, host in draft.hosts:

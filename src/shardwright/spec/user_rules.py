@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import re
 
-from shardwright.engines.acl_roles import is_known, names
-from shardwright.spec.names import nearest, quoted, refuse
+from shardwright.spec.names import quoted, refuse
 
 
 def pattern(text: str) -> str:
@@ -22,10 +21,7 @@ def pattern(text: str) -> str:
 def rule(text: str) -> str:
     """One command or category to allow or deny; raises a pydantic error if it is malformed."""
     if re.fullmatch(r"[+-](@[a-z]+|[a-z][a-z0-9_-]*(\|[a-z0-9-]+)?)", text, re.IGNORECASE):
-        if is_known(text):
-            return text.lower()
-        near = nearest(text[1:], names())
-        raise refuse("rule-unknown", quoted(text), "a command or category that the servers know", near)
+        return text.lower()
     if text[:1] in ("~", "%", "&"):
         field = "channels" if text[0] == "&" else "keys"
         raise refuse("rule-malformed", quoted(text), "a command or category", f"write patterns under {field}")

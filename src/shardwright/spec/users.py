@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from shardwright.engines import Role, engine_of
+from shardwright.engines import Role, VersionRange, engine_of
 from shardwright.engines.acl_roles import acl_rules
+from shardwright.engines.rules import UNCHECKED, check_rule
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.spec.draft import Draft
@@ -59,9 +60,19 @@ def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] 
     found = {} if name == DEFAULT else passwords(draft, section, ("users", name), env)
     engine = draft.get("engine", EngineSection)
     product = engine_of(engine.product).product if engine is not None else ""
+    if engine is not None:
+        _rules(draft, name, section, product, VersionRange.parse(engine.version))
     links = (LINKS,) if name == DEFAULT and role is not Role.NONE else ()
     rules = acl_rules(role, product, section.keys, section.channels, (*section.rules, *links))
     return UserSpec(name, role, rules=rules, **found)
+
+
+def _rules(draft: Draft, name: str, section: UserSection, product: str, versions: VersionRange) -> None:
+    """Checks that the engine has the commands and categories in the rules of a user."""
+    for index, rule in enumerate(section.rules):
+        for problem in check_rule(product, versions, rule):
+            add = draft.warn if problem.code == UNCHECKED else draft.refuse
+            add(problem.code, ("users", name, "rules", index), problem.found, problem.wanted, problem.hint)
 
 
 def _apart(draft: Draft, users: tuple[UserSpec, ...], default: Mapping[str, Secret]) -> None:

@@ -89,7 +89,7 @@ def redirect(s: FakeServer, session: Session, spec: Spec, argv: list[bytes], ask
     if not slots:
         return None
     crossing = ReplyError("CROSSSLOT Keys in request don't hash to the same slot")
-    if len(slots) > 1 and s.valkey_9:
+    if len(slots) > 1 and s.number >= (8, 8):  # Redis 8.8 and Valkey 9
         return crossing
     slot = slots[0]
     owner = s.owner_of(slot)

@@ -34,6 +34,7 @@ def test_a_valkey_that_shows_a_redis_version_is_valkey() -> None:
             ("redis", Version(7, 0, 15)),
         ),
         ("Valkey server v=9.1.2 sha=00000000:1 malloc=libc bits=64 build=1536", ("valkey", Version(9, 1, 2))),
+        ("Server v=7.2.8 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1536", ("valkey", Version(7, 2, 8))),
         ("redis-cli 8.0.2\n", ("redis", Version(8, 0, 2))),
         ("valkey-cli 8.1.1 (git:0/0)", ("valkey", Version(8, 1, 1))),
     ],

@@ -63,7 +63,12 @@ def test_right_settings_have_no_problem(engine: Engine, name: str, value: str) -
         ("requirepass", "x", "setting-owned", "security.password"),
         ("masterauth", "x", "setting-owned", "security.password"),
         ("appendonly", "yes", "setting-owned", "persistence.aof"),
-        ("tls-cert-file", "/x", "setting-owned", "set tls"),
+        ("tls-cert-file", "/x", "setting-owned", "set tls.cert"),
+        ("tls-protocols", "TLSv1.3", "setting-owned", "does not offer it"),
+        ("unixsocket", "/run/x.sock", "setting-owned", "only on TCP"),
+        ("logfile", "/var/log/x.log", "setting-owned", "journal"),
+        ("dbfilename", "x.rdb", "setting-owned", "usual file names"),
+        ("cluster-announce-port", "1", "setting-owned", "the ports that they listen on"),
         ("include", "/x/*.conf", "setting-owned", "silently"),
         ("loadmodule", "/x.so", "setting-owned", "remove it"),
         ("activerehashing", "on", "setting-value", '"yes"'),
@@ -105,7 +110,7 @@ def test_g_and_gb_are_different_sizes() -> None:
     [
         (REDIS, "7.0", "io-threads-always-active", "valkey 9.1", "choose valkey"),
         (REDIS, "7.0", "replica-full-sync-buffer-limit", "redis 8.0", '">=8.0"'),
-        (VALKEY, "8.0", "cluster-databases", "valkey 9.1", '">=9.1"'),
+        (VALKEY, "8.0", "cluster-databases", "valkey 9.1", '">=9.0"'),
         (VALKEY, "any", "replica-full-sync-buffer-limit", "redis 8.0", "choose redis"),
     ],
 )
@@ -132,14 +137,14 @@ def test_what_the_bundle_was_built_without_is_refused_for_the_bundle_alone() -> 
 
 
 def test_versions_without_a_table_get_the_nearest_lower_one_and_say_so() -> None:
-    guess = table("redis", Version(7, 4, 3))
-    assert (guess.series, guess.known) == ("redis 7.0", False)
+    guess = table("redis", Version(8, 4, 3))
+    assert (guess.series, guess.known) == ("redis 8.0", False)
     assert table("valkey", Version(9, 9, 9)).series == "valkey 9.1"
     assert table("valkey", Version(7, 2, 4)).series == "valkey 8.0"
     assert not table("valkey", Version(7, 2, 4)).known
     assert table("valkey", Version(8, 1, 4)).known
-    assert [t.series for t in tables_in("redis", ANY)] == ["redis 7.0", "redis 8.0"]
-    assert [t.known for t in tables_in("redis", VersionRange.parse("7.4"))] == [False]
+    assert [t.series for t in tables_in("redis", VersionRange.parse(">=8"))] == ["redis 8.0", "redis 8.6", "redis 8.8"]
+    assert [t.known for t in tables_in("redis", VersionRange.parse("8.4"))] == [False]
 
 
 def test_whether_a_restart_is_needed_depends_on_the_version() -> None:
@@ -184,6 +189,13 @@ def test_lines_keep_several_arguments_apart_and_quote_one() -> None:
 )
 def test_a_value_is_the_same_as_what_the_server_shows(name: str, wanted: str, found: str, equal: bool) -> None:
     assert same(REDIS, REDIS7, name, wanted, found) is equal
+
+
+def test_a_directive_that_no_table_has_is_not_set_again_and_again() -> None:
+    newer = Version(9, 0, 0)
+    assert same(REDIS, newer, "maxmemory-soft", "1gb", "1073741824")
+    assert same(REDIS, newer, "maxmemory-soft", "Yes", "yes")
+    assert not same(REDIS, newer, "maxmemory-soft", "1gb", "0")
 
 
 @given(st.text(max_size=40), st.text(max_size=40))

@@ -32,7 +32,7 @@ def planned_targets(environment: Environment, hosts: Hosts) -> list[RestoreTarge
     product = "redis" if spec.engine.product is Product.REDIS else "valkey"
     engines: dict[str, Version | VersionRange] = {}
     for host in dict.fromkeys(seat.host for seat in servers.nodes):
-        if host in hosts and hosts[host].version and spec.engine.product is not Product.BUNDLED:
+        if host in hosts and hosts[host].version and not spec.engine.from_bundle:
             engines[f"the host {host}"] = Version.parse(hosts[host].version)
         elif spec.name not in engines:
             engines[spec.name] = _wanted_versions(spec)
@@ -62,7 +62,7 @@ def planned_rooms(environment: Environment, hosts: Hosts) -> dict[Seat, Room]:
 
 
 def _wanted_versions(spec: ClusterSpec) -> Version | VersionRange:
-    if spec.engine.product is Product.BUNDLED:
+    if spec.engine.from_bundle:
         with suppress(ShardwrightError):  # the deploy reports it, if it needs the bundle
             return Version.parse(facts_for(spec.engine).version)
     return VersionRange.parse(spec.engine.version)

@@ -102,7 +102,8 @@ def _settings(wanted: Wanted, seat: Seat, server: ServerFacts) -> Iterator[Findi
         subject = str(seat)
         if found is None:
             message = f"{subject} does not report the setting {name}, wanted {value}"
-            yield Finding("setting-unknown", Severity.WARNING, subject, message, "this version may not have it")
+            hint = "if this version does not have it, remove it and deploy: the server would not start with it"
+            yield Finding("setting-unknown", Severity.WARNING, subject, message, hint)
         elif seat in wanted.left_out:
             message = f"{subject} runs with {name} {found}, wanted {value}; its host is left out of this run"
             hint = "run the deploy for all hosts: a setting changes together with its file"

@@ -19,11 +19,17 @@ from shardwright.model.certificates import Certificates
 from shardwright.model.process import Process
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint.build import blueprint
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, EngineInstall, PackageSource
+from shardwright.platforms.hosts.blueprint.model import (
+    Blueprint,
+    BundleSource,
+    EngineInstall,
+    PackageSource,
+    ProgramSource,
+)
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.server.start_lines import start_lines
-from shardwright.spec.model import ClusterSpec, HostSpec, Product, ServiceManager
+from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 from shardwright.spec.sidecars import EXPORTER
 
 __all__ = ["BundleFacts", "engine_install"]
@@ -71,8 +77,8 @@ class HostBlueprints:
 
     @cached_property
     def _bundle(self) -> BundleFacts | None:
-        """The bundle on this control machine, with its script; None if the engine comes from packages."""
-        if self._spec.engine.product is not Product.BUNDLED:
+        """The bundle on this control machine, with its script; None if the engine comes from elsewhere."""
+        if not self._spec.engine.from_bundle:
             return None
         from shardwright.platforms.hosts.bundle.lookup import facts_for  # only deploys with a bundle need it
 
@@ -100,7 +106,11 @@ def engine_install(spec: ClusterSpec, bundle: BundleFacts | None = None) -> Engi
         SpecError: ``engine-without-tls``.
     """
     engine = engine_of(spec.engine.product.value)
-    if spec.engine.product is not Product.BUNDLED:
+    if program := spec.engine.program:  # it may be built without libsystemd
+        return EngineInstall(
+            engine.product, spec.engine.version, ProgramSource(), program, _exporter(spec), notify=False
+        )
+    if not spec.engine.from_bundle:
         return _from_packages(spec, engine)
     if bundle is None:
         raise ValueError("a bundled engine needs its bundle")
@@ -110,7 +120,7 @@ def engine_install(spec: ClusterSpec, bundle: BundleFacts | None = None) -> Engi
         raise SpecError([Problem("engine-without-tls", "engine", found, "an engine with TLS", hint)])
     target = f"{spec.paths.prefix}/{bundle.name}-{bundle.version}-{(bundle.content or bundle.sha256)[:8]}"
     current = f"{spec.paths.prefix}/{spec.name}/current"
-    source = BundleSource(bundle.archive, bundle.sha256, target, current, bundle.install_script)
+    source = BundleSource(bundle.archive, bundle.sha256, target, current, bundle.install_script, bundle.version)
     server = f"{current}/{bundle.server}"
     return EngineInstall(engine.product, spec.engine.version, source, server, _exporter(spec), notify=bundle.notify)
 

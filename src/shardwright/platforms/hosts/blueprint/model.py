@@ -32,6 +32,7 @@ class BundleSource:
     """The engine comes from an archive on the control machine.
 
     `target` is the directory on the host to unpack it in; `current` is the symbolic link to that directory.
+    `version` is that of its server.
     """
 
     archive: str
@@ -39,6 +40,12 @@ class BundleSource:
     target: str
     current: str
     install_script: str
+    version: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramSource:
+    """The user puts the engine on the hosts. A deploy never installs, changes or removes it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +59,7 @@ class EngineInstall:
 
     product: str
     versions: str
-    source: PackageSource | BundleSource
+    source: PackageSource | BundleSource | ProgramSource
     server: str
     masked_units: tuple[str, ...] = ()
     notify: bool = True

@@ -183,6 +183,7 @@ def _common(site: Site) -> dict[str, object]:
         "host": site.host.name,
         "title": engine_of(spec.engine.product.value).title,
         "server": site.engine.server,
+        "own_program": spec.engine.program is not None,
         "guard": paths.guard,
         "prefix": paths.prefix,
         "config_root": paths.config,

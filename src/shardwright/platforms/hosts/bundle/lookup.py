@@ -11,7 +11,7 @@ from shardwright.platforms.hosts.bundle.archive import read_manifest, sha256_of,
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
 from shardwright.platforms.hosts.bundle.install import install_script
 from shardwright.platforms.hosts.bundle.manifest import Manifest
-from shardwright.spec.model import EngineChoice
+from shardwright.spec.model import EngineChoice, Product
 
 ENGINE = Path(__file__).parent / "engine.tar.gz"
 """The default bundle. hatch_build.py creates it when the package is built."""
@@ -46,6 +46,7 @@ def facts_for(choice: EngineChoice) -> BundleFacts:
     wanted = VersionRange.parse(choice.version)
     if not wanted.contains(Version.parse(facts.version)):
         build = f"shardwright bundle build --version {shlex.quote(choice.version)}"
+        build += " --product redis" if choice.product is Product.REDIS else ""
         hint = f"write the bundle's version, or build one that fits and name it in engine.bundle: {build}"
         problem = Problem(
             "bundle-version", "engine.version", f"{wanted}; the bundle has {facts.version}", "one that fits", hint

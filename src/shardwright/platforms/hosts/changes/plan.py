@@ -20,6 +20,7 @@ from shardwright.engines import VersionRange, identify_binary
 from shardwright.errors import ObservationError
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
+    BundleSource,
     Directory,
     File,
     Instance,
@@ -168,8 +169,10 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
             elif engine.source.suite and not state.coming:
                 text += " (this may upgrade other packages; to see which, run apt-get update there first)"
             yield Change(Stage.ENGINE, text, InstallPackages(wanted, engine.source.suite))
-    elif state.bundle_current not in _names(engine.source.target) or not engine_fits(blueprint, state):
-        yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())
+    elif isinstance(engine.source, BundleSource):
+        is_current = state.bundle_current in _names(engine.source.target)
+        if not is_current or not engine_fits(blueprint, state):
+            yield Change(Stage.ENGINE, f"install the bundle {engine.source.target}", InstallBundle())
 
 
 def _tools(blueprint: Blueprint, state: HostState) -> Iterator[Change]:

@@ -140,6 +140,7 @@ part_engine() {
     version=$("$SW_SERVER" --version 2>&1)
     say engine "${version%%"$newline"*}" "$(readlink -f "$SW_SERVER")"
   elif [ -e "$SW_SERVER" ]; then say engine "it is there and can't be executed: look at its mount (noexec) and mode"; fi
+  [ -z "${SW_PROGRAM-}" ] || program_flaws
   if [ -n "$SW_BUNDLE_CURRENT" ] && [ -L "$SW_BUNDLE_CURRENT" ]; then
     say bundle-current "$(readlink "$SW_BUNDLE_CURRENT")"
   fi

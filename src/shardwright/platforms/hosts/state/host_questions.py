@@ -12,7 +12,7 @@ from importlib.resources import files
 
 from shardwright.engines import Version, VersionRange
 from shardwright.engines.known_modules import IN_PACKAGES
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource, ProgramSource
 from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
 
@@ -35,7 +35,9 @@ def look_script(blueprints: Iterable[Blueprint], *, foresee: bool = False) -> st
     blueprints = tuple(blueprints)
     asked = _questions(blueprints) | {"SW_FORESEE": "yes" if foresee else ""}
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
-    gather = shlex.quote("".join(map(script_text, ("reason.sh", "versions.sh", "selinux.sh", "gather.sh"))))
+    gather = shlex.quote(
+        "".join(map(script_text, ("reason.sh", "versions.sh", "selinux.sh", "program.sh", "gather.sh")))
+    )
     return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
 
 
@@ -68,6 +70,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_SUITE": (source.suite or "") if isinstance(source, PackageSource) else "",
         "SW_BOUNDS": dpkg_bounds(first.engine.versions),
         "SW_SERVER": first.engine.server,
+        "SW_PROGRAM": "yes" if isinstance(source, ProgramSource) else "",
         "SW_BUNDLE_CURRENT": source.current if isinstance(source, BundleSource) else "",
         "SW_USER": next((b.user.name for b in blueprints if b.user), ""),
         "SW_PATHS": _lines(places),

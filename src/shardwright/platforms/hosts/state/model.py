@@ -167,6 +167,7 @@ class HostState:
         upgrades: other packages that this installation would upgrade: name, old version, new version.
         engine: first line of the server binary's ``--version``; empty if there is no such binary.
         server: path of that binary without symbolic links.
+        program_flaws: why servers could not run the user's own binary: a word of `program.sh`, and details.
         bundle_current: target of the bundle's symbolic link; None if there is no link.
         modules: the files of modules that exist: wanted ones, and those of Redis's packages.
         replaced_modules: instance and path of each module whose file was replaced since the server loaded it.
@@ -224,6 +225,7 @@ class HostState:
     upgrades: tuple[tuple[str, str, str], ...] = ()
     engine: str = ""
     server: str = ""
+    program_flaws: tuple[tuple[str, str], ...] = ()
     bundle_current: str | None = None
     modules: tuple[str, ...] = ()
     replaced_modules: tuple[tuple[str, str], ...] = ()

@@ -140,6 +140,7 @@ class _Reader:
             upgrades=tuple((r[0], r[1], r[2]) for r in self.all("upgrade")),
             engine=self.one("engine")[0],
             server=self.one("engine")[1],
+            program_flaws=tuple((r[0], r[1]) for r in self.all("program-flaw")),
             bundle_current=self.one("bundle-current")[0] if self.all("bundle-current") else None,
             user=bool(self.all("user")),
             user_comment=self.one("user")[1],

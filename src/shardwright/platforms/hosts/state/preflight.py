@@ -10,7 +10,7 @@ from ipaddress import ip_address
 
 from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, PackageSource
 from shardwright.platforms.hosts.blueprint.sidecars import program_refusals
 from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
 from shardwright.platforms.hosts.script_errors import subject, sudo_rule
@@ -22,6 +22,8 @@ from shardwright.platforms.hosts.state.data_directories import (
     servers_without_directory,
     shared_directories,
 )
+from shardwright.platforms.hosts.state.engine_program import engine_program_refusals
+from shardwright.platforms.hosts.state.engine_support import unsupported
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, parent
 from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
 from shardwright.platforms.hosts.state.model import HostState
@@ -51,6 +53,8 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         return (_half_restored(who, spec.name, state),)
     found = [
         *_system(who, blueprint, state),
+        *engine_program_refusals(who, blueprint, state),
+        *unsupported(who, spec, blueprint, state),
         *_openssl(who, blueprint, state),
         *program_refusals(who, blueprint, state),
         *module_refusals(who, blueprint, state),
@@ -163,7 +167,7 @@ def _system(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
 def _openssl(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
     if (
         blueprint.encrypted
-        and isinstance(blueprint.engine.source, BundleSource)
+        and not isinstance(blueprint.engine.source, PackageSource)
         and state.path(OPENSSL).kind == "absent"
     ):
         yield PlanError(

@@ -19,7 +19,7 @@ from shardwright.engines.upgrade_paths import product_switch
 from shardwright.errors import ObservationError, PlanError, ShardwrightError, SpecError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, ProgramSource
 from shardwright.platforms.hosts.changes.plan import engine_fits
 from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
@@ -289,7 +289,12 @@ def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
         if reason is not None:
             runs = f"{process.binary} ({product} {version or 'of an unknown version'})"
             text = f"{who}: {instance.name} runs {runs}, wanted {target} {wanted}: {reason.reason}"
-            yield PlanError(reason.code, text, hint=f"put engine in cluster.yml back; {reason.way}")
+            hint = f"put engine in cluster.yml back; {reason.way}"
+            if isinstance(blueprint.engine.source, ProgramSource):
+                hint = (
+                    f"put the running version or a newer one at {blueprint.engine.server} now: a restart would use it"
+                )
+            yield PlanError(reason.code, text, hint=hint)
 
 
 def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:

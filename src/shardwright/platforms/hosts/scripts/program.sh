@@ -1,0 +1,26 @@
+# shellcheck shell=sh
+# Inspects the server that `engine.program` names. Stands before gather.sh, and uses its `say`.
+
+as_servers() { # <command>...: as the servers' user. Before the first deploy has made it, it has the rights of nobody.
+  account=$SW_USER
+  id "$account" >/dev/null 2>&1 || account=nobody
+  # shellcheck disable=SC2016  # expanded by the inner shell
+  su -s /bin/sh -c '"$@"' -- "$account" sh "$@"
+}
+
+program_flaws() { # one line for each reason why servers could not run it
+  if [ ! -f "$SW_SERVER" ]; then
+    say program-flaw missing
+    return 0
+  fi
+  if [ ! -x "$SW_SERVER" ]; then
+    say program-flaw not-executable "$(stat -L -c 'mode %a, owner %U:%G' "$SW_SERVER")"
+    return 0
+  fi
+  if [ -n "$SW_USER" ] && [ "$(id -u)" = 0 ] && ! said=$(as_servers "$SW_SERVER" --version 2>&1); then
+    say program-flaw denied "$(printf '%s\n' "$said" | tail -n 1)"
+  fi
+  [ "$(head -c 2 "$SW_SERVER")" != '#!' ] || say program-flaw script
+  # Only a server that is built with TLS has this message.
+  [ -z "$SW_CA" ] || grep -qF 'Failed to load certificate' "$SW_SERVER" || say program-flaw without-tls
+}
