@@ -294,7 +294,7 @@ class TestPackages:
 
     def test_a_version_that_is_not_offered_installs_nothing(self, redis: Deployed) -> None:
         redis.write(redis.spec('{product: redis, version: "8.0"}'))
-        explained(redis.run(), 5, "engine-not-offered", "apt offers redis-server 5:7.0.15", "8.0", "apt-cache policy")
+        explained(redis.run(), 4, "engine-not-offered", "apt offers redis-server 5:7.0.15", "8.0", "apt-cache policy")
         assert all("no packages" in h.exec(["dpkg", "-l", "redis-server"], check=False).stderr for h in redis.hosts)
 
     @pytest.mark.long
@@ -308,7 +308,9 @@ class TestPackages:
         repository(three, "redis-server=5:7.0.99 redis-tools=5:7.0.99 hostname=99", "Depends: hostname (>= 99)")
         redis.write(redis.spec('{product: redis, version: "7.0", suite: own}'))
         shown = redis.run("cluster", "--dry")
-        assert "install redis-server redis-tools from own, which upgrades hostname 3." in shown.out, shown
+        assert "install redis-server redis-tools from own (Redis 7.0.99), which upgrades hostname 3." in shown.out, (
+            shown
+        )
         three.exec(["sh", "-c", "rm /etc/apt/sources.list.d/own.list; apt-get -q update"])
 
         two.exec(["sh", "-c", "apt-get -q update; apt-mark hold redis-server"])
@@ -329,7 +331,7 @@ class TestPackages:
     @pytest.mark.long
     def test_a_suite_that_no_source_has(self, redis: Deployed) -> None:
         redis.write(redis.spec("{product: redis, suite: bookworm-nowhere}"))
-        explained(redis.run(), 5, "suite-missing", "bookworm-nowhere", "/etc/apt/sources.list")
+        explained(redis.run(), 4, "suite-missing", "bookworm-nowhere", "/etc/apt/sources.list")
 
     def test_a_running_service_of_the_distribution_is_left_alone(self, redis: Deployed) -> None:
         host = redis.hosts[2]
@@ -596,19 +598,22 @@ def test_archives_that_fail_and_the_wrong_engine_are_named_for_each_host(lab: La
         ">DEBIAN/control; dpkg-deb -b . /srv/repo/$name.deb; cd /srv/repo; dpkg-deb -f $name.deb >>Packages; "
         "printf 'Filename: ./%s.deb\\nSize: %s\\nSHA256: %064d\\n\\n' $name $(stat -c %s $name.deb) 0 >>Packages; done"
     )
+    explained(
+        made.run(), 4, "apt-failed", "h2 (", "http://127.0.0.1:9/debian", "engine: bundled", "nothing was changed"
+    )
+    repair = "rm /etc/apt/sources.list; mv /root/apt/* /etc/apt/; rm -rf /var/lib/apt/lists/*; apt-get -q update"
+    two.exec(repair)
     result = made.run()
     assert result.code == 5, result
     said = result.err.split("ERROR", 1)[1]
     for host, words in (
         (one, ("[engine-version]", "Valkey server v=8.0.1", "wanted redis", "engine: bundled")),
-        (two, ("[apt-failed]", "http://127.0.0.1:9/debian", "engine: bundled")),
         (three, ("[apt-failed]", "Hash Sum mismatch", "engine: bundled")),
     ):
         block = next(part for part in said.split("\n- ") if f"{host.name} ({host.address}" in part)
         assert [word for word in words if word not in block] == [], block
     assert "Candidate: 5:7.0." in one.exec(advised("engine-version", said, "apt-cache")).stdout
-    for host in (two, three):
-        assert host.exec("command -v redis-server", check=False).stdout == ""
-        host.exec("rm /etc/apt/sources.list; mv /root/apt/* /etc/apt/; rm -rf /var/lib/apt/lists/*; apt-get -q update")
+    assert three.exec("command -v redis-server", check=False).stdout == ""
+    three.exec(repair)
     one.exec("DEBIAN_FRONTEND=noninteractive apt-get -qy install --reinstall redis-tools")
     assert made.run().proved

@@ -14,13 +14,13 @@ from shardwright.engines.product import (
     VALKEY,
     Capability,
     Engine,
-    Family,
     engine_of,
     identify_binary,
 )
 from shardwright.engines.quoting import quote, unquote
 from shardwright.engines.reserved_directives import OWNED, owner
 from shardwright.engines.settings import check_setting, config_line, is_live, same
+from shardwright.engines.systems import Family
 from shardwright.engines.upgrade_paths import Blocked, blocked
 from shardwright.engines.values import same as same_value
 from shardwright.engines.version import Version, VersionRange

@@ -3,7 +3,6 @@
 Knows nothing about hosts or installation. Other differences are in `upgrade_paths`, `advisories` and `data/`.
 `bundled` is a Valkey that is copied from the control machine. So it has no packages, and no units of a distribution
 that could get in its way.
-The names for Debian are tested. Those for Enterprise Linux and Alpine come from package lists and are untested.
 """
 
 from __future__ import annotations
@@ -14,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from types import MappingProxyType
 
+from shardwright.engines.systems import Family, names_by_family
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import ObservationError, Problem, SpecError
 
@@ -22,14 +22,6 @@ USUAL_CLIENTS = 10_000
 
 A server that may not open enough files accepts fewer clients, and says so only in its log.
 """
-
-
-class Family(StrEnum):
-    """Operating systems that use the same package and unit names."""
-
-    DEBIAN = "debian"
-    EL = "el"
-    ALPINE = "alpine"
 
 
 class Capability(StrEnum):
@@ -115,6 +107,10 @@ class Engine:
         since = _SINCE[capability].get(self.product)
         return since is not None and version.series >= since
 
+    def supports(self, version: Version) -> bool:
+        """Whether this version is new enough for shardwright."""
+        return version.series >= self.series[0]
+
     def check_range(self, wanted: VersionRange) -> tuple[Problem, ...]:
         """A problem if no supported series is in the range. Series newer than those known here are accepted."""
         newest = self.series[-1]
@@ -137,54 +133,18 @@ REDIS = Engine(
     product="redis",
     title="Redis",
     series=((7, 0), (7, 2), (7, 4), (8, 0), (8, 2), (8, 4), (8, 6), (8, 8), (8, 10)),
-    packages=MappingProxyType(
-        {
-            Family.DEBIAN: ("redis-server", "redis-tools"),
-            Family.EL: ("redis",),
-            Family.ALPINE: ("redis",),
-        }
-    ),
-    services=MappingProxyType(
-        {
-            Family.DEBIAN: ("redis-server.service", "redis.service"),
-            Family.EL: ("redis.service",),
-            Family.ALPINE: ("redis",),
-        }
-    ),
-    sentinel_services=MappingProxyType(
-        {
-            Family.DEBIAN: ("redis-sentinel.service", "sentinel.service"),
-            Family.EL: ("redis-sentinel.service",),
-            Family.ALPINE: ("redis-sentinel",),
-        }
-    ),
+    packages=names_by_family("redis", "packages"),
+    services=names_by_family("redis", "services"),
+    sentinel_services=names_by_family("redis", "sentinel_services"),
 )
 VALKEY = Engine(
     name="valkey",
     product="valkey",
     title="Valkey",
     series=((7, 2), (8, 0), (8, 1), (9, 0), (9, 1)),
-    packages=MappingProxyType(
-        {
-            Family.DEBIAN: ("valkey-server", "valkey-tools"),
-            Family.EL: ("valkey",),
-            Family.ALPINE: ("valkey", "valkey-cli"),
-        }
-    ),
-    services=MappingProxyType(
-        {
-            Family.DEBIAN: ("valkey-server.service", "valkey.service"),
-            Family.EL: ("valkey.service",),
-            Family.ALPINE: ("valkey",),
-        }
-    ),
-    sentinel_services=MappingProxyType(
-        {
-            Family.DEBIAN: ("valkey-sentinel.service",),
-            Family.EL: ("valkey-sentinel.service",),
-            Family.ALPINE: ("valkey-sentinel",),
-        }
-    ),
+    packages=names_by_family("valkey", "packages"),
+    services=names_by_family("valkey", "services"),
+    sentinel_services=names_by_family("valkey", "sentinel_services"),
 )
 BUNDLED = replace(VALKEY, name="bundled", title="bundled Valkey", packages={}, services={}, sentinel_services={})
 ENGINES: Mapping[str, Engine] = MappingProxyType({e.name: e for e in (REDIS, VALKEY, BUNDLED)})

@@ -37,6 +37,7 @@ SYSTEMS = {
 
 _WITHOUT_SOURCES = "rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*"
 _WITHOUT_APT = "rm -f /usr/bin/apt /usr/bin/apt-* /usr/bin/dpkg /usr/bin/dpkg-*"
+_WITHOUT_LOCAL = "rm /usr/lib/python3/dist-packages/dnf-plugins/local.py"  # Debian's adds a repository without a key
 _WITHOUT_DNF = "rm -f /usr/bin/dnf /usr/bin/dnf-* /usr/bin/rpm"
 
 
@@ -49,7 +50,7 @@ def pose(host: LabHost, system: str) -> None:
         steps += [_WITHOUT_DNF]
     else:
         major = version.partition(".")[0]
-        steps += [_WITHOUT_APT, "rm /etc/debian_version", f"echo {major} >/etc/dnf/vars/releasever"]
+        steps += [_WITHOUT_LOCAL, _WITHOUT_APT, "rm /etc/debian_version", f"echo {major} >/etc/dnf/vars/releasever"]
     host.exec(" && ".join(steps), stdin=release)
 
 

@@ -60,13 +60,15 @@ def on(spec: str, name: str, run=in_shell, **more):
 
 
 class Scripted:
-    """A host that answers with texts, one a call, and keeps what it was sent."""
+    """A host that answers with texts, one a call, and keeps what it was sent. Its apt always offers Redis 7.0.15."""
 
     def __init__(self, *answers: str | tuple[int, str, str] | Exception) -> None:
         self.answers: Sequence[str | tuple[int, str, str] | Exception] = answers
         self.sent: list[tuple[str, str]] = []
 
     def __call__(self, command: str, stdin: bytes) -> tuple[int, str, str]:
+        if b"offers_debian" in stdin:
+            return 0, f"{BEGINS}\ncoming\t5:7.0.15-1~deb12u6\n", ""
         answer = self.answers[len(self.sent)]
         self.sent.append((command, stdin.decode()))
         if isinstance(answer, Exception):

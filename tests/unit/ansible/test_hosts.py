@@ -19,12 +19,12 @@ BARE = "bare-debian-12"
 RUNNING = "running-debian-12"
 
 
-def test_a_bare_host_is_entered_once_and_told_what_it_lacks(spec: str) -> None:
+def test_a_bare_host_is_inspected_once_and_told_what_it_lacks(spec: str) -> None:
     host = Scripted(captured(BARE))
     result = hosts.look(*on(spec, "h1", host))
     assert not result["changed"]
     assert len(host.sent) == 1
-    assert any("install redis-server" in text for text in result["wanted"]["engine"])
+    assert "install redis-server redis-tools (Redis 7.0.15)" in result["wanted"]["engine"]
     assert any("start h1:" in text for text in result["wanted"]["services"])
     assert PASSWORD not in repr(result)
     assert re.search(r"[0-9a-f]{64}", repr(result)) is None, "a hash of a file with the password would give it away"

@@ -220,7 +220,7 @@ def test_a_part_that_hangs_is_cut_off_and_named(tmp_path: Path, path: str) -> No
 def hurried(script: str) -> str:
     """The same script with deadlines of three seconds: what answers has that long on a busy machine, too."""
     text, count = re.subn(r"\b(attempt|limit) \d+ ", r"\1 3 ", script)
-    assert count == 4
+    assert count == 3
     return text
 
 

@@ -32,6 +32,9 @@ def inspect_host(
     access.look(inspection)
     if errors := access.refusals(inspection):
         return errors
+    # Only now, as it takes long: a host whose servers somebody else has installed is refused above.
+    if needs_consent and access.ask_package_manager(inspection) and (errors := access.refusals(inspection)):
+        return errors
     if needs_consent and (errors := access.missing_consents(inspection, session.request.allow)):
         return errors
     access.judge(inspection)

@@ -23,6 +23,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import count
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes import batch_limits
+from shardwright.platforms.hosts.changes.actions import InstallPackages
 from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program
 from shardwright.platforms.hosts.changes.removal import (
     Removal,
@@ -60,8 +61,11 @@ if TYPE_CHECKING:
 SUPPLIABLE = frozenset(
     {
         "address-not-there",
+        "apt-failed",
         "disk-full",
         "distribution-service-running",
+        "dnf-failed",
+        "engine-not-offered",
         "module-file-missing",
         "nft-missing",
         "no-systemd",
@@ -75,6 +79,7 @@ SUPPLIABLE = frozenset(
         "path-in-the-way",
         "port-taken",
         "read-only",
+        "suite-missing",
     }
 )
 """Refusals of a host that the user's own steps before a deploy may remove."""
@@ -199,7 +204,8 @@ class HostSite:
             nodes_conf_copies.check_restores(host.spec, wanted, session.environment.servers, session.transport, allow)
         except ShardwrightError as error:
             refusals.append(error)
-        changes = [change.text for change in wanted]
+        # Long lists are cut, and the versions of packages must be seen.
+        changes = [c.text for c in sorted(wanted, key=lambda c: not isinstance(c.action, InstallPackages))]
         if waiting := awaits_program(*host.blueprint_and_state):  # first: it affects clients, and long lists are cut
             changes.insert(0, f"restart {', '.join(waiting)} with the new program at the end, one host at a time")
         changes += firewall.later_changes(*host.blueprint_and_state)

@@ -22,15 +22,14 @@ from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.spec.model import ServiceManager
-from shardwright.spec.sidecars import PACKAGES
+from shardwright.spec.sidecars import HAPROXY, PACKAGES
 
 
 def install_sidecars(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, Action]]:
     """Install the programs that are missing, if the engine comes from packages, too."""
-    if _installs(blueprint, state):
-        for program in missing_programs(blueprint, state):
-            if program in PACKAGES:
-                yield f"install {PACKAGES[program]}", InstallPackages((PACKAGES[program],), None, "any")
+    for program in missing_programs(blueprint, state):
+        if _installs(program, blueprint, state):
+            yield f"install {PACKAGES[program]}", InstallPackages((PACKAGES[program],), None, "any")
 
 
 def missing_programs(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
@@ -41,7 +40,7 @@ def missing_programs(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
 def program_refusals(who: str, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
     """An error for each missing program that a deploy can't install."""
     for program in missing_programs(blueprint, state):
-        if program in PACKAGES and _installs(blueprint, state):
+        if _installs(program, blueprint, state):
             continue
         hint = "install it there, or set program to its path"
         if program in PACKAGES and state.family == "debian":
@@ -92,9 +91,10 @@ def remove_sidecars(
             yield f"remove the files of {service}", Remove(("drop_sidecar", *places))
 
 
-def _installs(blueprint: Blueprint, state: HostState) -> bool:
-    """Whether a deploy installs Debian packages on this host."""
-    return isinstance(blueprint.engine.source, PackageSource) and state.family == "debian" and state.uid == 0
+def _installs(program: str, blueprint: Blueprint, state: HostState) -> bool:
+    """Whether a deploy installs the program's package on this host. Red Hat's systems have none of the exporter."""
+    packaged = {"debian": tuple(PACKAGES), "redhat": (HAPROXY,)}.get(state.family, ())
+    return isinstance(blueprint.engine.source, PackageSource) and program in packaged and state.uid == 0
 
 
 def _outdated(one: Instance, blueprint: Blueprint, state: HostState) -> bool:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from shardwright.platforms.hosts.blueprint.model import Directory, File, Instance, KernelSetting, Mount
 from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, RestoreIdentity
@@ -16,11 +16,13 @@ class InstallPackages:
     """Install packages from the host's own repositories, preferably from `suite`.
 
     `versions` is a range; if it is empty, the range of the engine applies.
+    `planned` is the version that dnf has offered, and the module stream that it needs.
     """
 
     packages: tuple[str, ...]
     suite: str | None
     versions: str = ""
+    planned: tuple[str, str] = field(default=("", ""), kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

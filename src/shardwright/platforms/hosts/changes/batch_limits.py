@@ -26,6 +26,8 @@ from shardwright.platforms.hosts.state.refused_changes import engine_paths
 from shardwright.spec.model import HostSpec
 
 LOOK_SECONDS = 90
+OFFER_SECONDS = 300
+"""For the package manager to tell its versions. It may have to fetch its lists first."""
 LOCK_WAIT_SECONDS = 120
 BATCH_SECONDS = 120
 INSTALL_SECONDS = 900
@@ -78,8 +80,9 @@ def check_engine(host: HostSpec, blueprint: Blueprint, state: HostState, found: 
         return
     engine = blueprint.engine
     said = state.engine or f"there is no {engine.server}"
+    see = f"dnf repoquery {engine.product}" if state.family == "redhat" else f"apt-cache policy {engine.product}-server"
     raise ApplyError(
         "engine-version",
         f"{subject(host)}: {engine.server} --version: {said}; wanted {engine.product} {engine.versions}",
-        hint=f"see what the host offers: apt-cache policy {engine.product}-server; or engine: bundled",
+        hint=f"see what the host offers: {see}; or engine: bundled",
     )

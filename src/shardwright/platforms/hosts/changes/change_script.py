@@ -44,13 +44,13 @@ from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, Restor
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
 from shardwright.platforms.hosts.firewall.wanted import Names
-from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, script_text
+from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, engine_bounds, script_text
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
-_LIBRARY = ("reason.sh", "services.sh", "selinux.sh", "apply.sh", "versions.sh", "packages.sh")
+_LIBRARY = ("reason.sh", "services.sh", "selinux.sh", "apply.sh", "versions.sh", "dnf.sh", "packages.sh")
 _STATE = "state"
 _END = "SHARDWRIGHT_END_OF_CONTENT"
 _CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)
@@ -189,8 +189,8 @@ class _Writer:
                 return self._call("step", number, "mask", unit, *["reload"] * (number == self.last_mask))
             case RemovePolicy():
                 return self._call("step", number, "release_policy")
-            case InstallPackages(packages, suite, versions):
-                return self._packages(number, packages, suite or "", versions or self.blueprint.engine.versions)
+            case InstallPackages() as install:
+                return self._packages(number, install)
             case InstallBundle():
                 return self._bundle(number)
             case Remove(words) | Seed(words) | FirewallChange(words):
@@ -235,8 +235,11 @@ class _Writer:
         kept = f"remember {shlex.quote(file.path)}\n" if ours else ""
         return f"{kept}{call} <<'{_END}'\n{content}{_END}"
 
-    def _packages(self, number: int, packages: tuple[str, ...], suite: str, versions: str) -> str:
-        words = (str(self.lock_wait), suite, dpkg_bounds(versions), versions, *packages)
+    def _packages(self, number: int, install: InstallPackages) -> str:
+        engine, versions = self.blueprint.engine, install.versions
+        bounds = dpkg_bounds(versions) if versions else engine_bounds(engine)
+        source = install.planned if self.family == "redhat" else (install.suite or "",)
+        words = (str(self.lock_wait), *source, bounds, versions or engine.versions, *install.packages)
         return self._call("step", number, f"packages_{self.family}", *words)
 
     def _bundle(self, number: int) -> str:

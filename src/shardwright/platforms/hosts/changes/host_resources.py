@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
-
 from shardwright.engines.product import identify_binary
 from shardwright.model.placement import HostResources
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.changes.plan import engine_fits
 from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.offers import coming_version
 from shardwright.platforms.hosts.state.running_instances import is_running
 
 
@@ -17,7 +16,6 @@ def resources_of(blueprint: Blueprint, state: HostState) -> HostResources:
     if engine_fits(blueprint, state):
         version = str(identify_binary(state.engine)[1])
     else:
-        package = re.match(r"(?:\d+:)?(\d+\.\d+\.\d+)", state.coming)
-        version = package[1] if package else ""
+        version = str(coming_version(state) or "")
     running = any(is_running(instance, state, blueprint.manager) for instance in blueprint.servers)
     return HostResources(version, 1024 * (state.memory_kib if running else state.available_kib))

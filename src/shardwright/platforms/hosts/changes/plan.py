@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from shardwright.engines import VersionRange, identify_binary
+from shardwright.engines import VersionRange, engine_of, identify_binary
 from shardwright.errors import ObservationError
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
@@ -47,6 +47,7 @@ from shardwright.platforms.hosts.firewall import changes as firewall
 from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
 from shardwright.platforms.hosts.state.model import HostState, PathState
+from shardwright.platforms.hosts.state.offers import install_text
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.platforms.hosts.storage.mounted_exports import other_export
 from shardwright.server.appendonly import APPENDONLY, SWITCHING, with_appendonly
@@ -141,6 +142,8 @@ def engine_fits(blueprint: Blueprint, state: HostState) -> bool:
         product, version = identify_binary(state.engine)
     except ObservationError:
         return False
+    if not engine_of(product).supports(version):
+        return False
     return product == blueprint.engine.product and VersionRange.parse(blueprint.engine.versions).contains(version)
 
 
@@ -148,6 +151,12 @@ def packages_for(source: PackageSource, state: HostState) -> tuple[str, ...]:
     """The names of the engine's packages on this system; empty if we don't know the system."""
     known = dict(source.packages)
     return known.get(state.family, known.get("el", ()) if state.family == "redhat" else ())
+
+
+def packages_to_install(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
+    """The engine's packages, if a deploy would install them from the host's own repositories; else empty."""
+    actions = (change.action for change in _engine(blueprint, state))
+    return next((action.packages for action in actions if type(action) is InstallPackages), ())
 
 
 def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
@@ -162,13 +171,9 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         wanted = packages_for(engine.source, state)
         missing = [name for name in wanted if name not in dict(state.packages)]
         if missing or not engine_fits(blueprint, state):
-            text = f"install {' '.join(wanted)}" + (f" from {engine.source.suite}" if engine.source.suite else "")
-            if state.upgrades:
-                others = ", ".join(f"{name} {old} to {new}" for name, old, new in state.upgrades)
-                text += f", which upgrades {others}"
-            elif engine.source.suite and not state.coming:
-                text += " (this may upgrade other packages; to see which, run apt-get update there first)"
-            yield Change(Stage.ENGINE, text, InstallPackages(wanted, engine.source.suite))
+            text = install_text(engine, wanted, state)
+            planned = (state.coming, state.offers.stream)
+            yield Change(Stage.ENGINE, text, InstallPackages(wanted, engine.source.suite, planned=planned))
     elif isinstance(engine.source, BundleSource):
         is_current = state.bundle_current in _names(engine.source.target)
         if not is_current or not engine_fits(blueprint, state):

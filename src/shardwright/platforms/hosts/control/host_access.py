@@ -21,7 +21,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
 from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.changes import batch_limits, change_script
 from shardwright.platforms.hosts.changes.actions import InstallBundle
-from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes
+from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes, packages_to_install
 from shardwright.platforms.hosts.control.prove_firewall import origin_of
 from shardwright.platforms.hosts.firewall import refusals as firewall
 from shardwright.platforms.hosts.script_errors import change_error, subject
@@ -31,11 +31,10 @@ from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.platforms.hosts.state.host_warnings import host_warnings
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
-from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.state.parse import parse, with_offers
 from shardwright.platforms.hosts.state.refused_changes import product_switches
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
-from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
 _ENCODING = threading.Lock()
@@ -139,6 +138,20 @@ class HostAccess:
         inspection.clock = (state.epoch - (before + after) / 2, (after - before) / 2)
         self._keep(inspection, state)
 
+    def ask_package_manager(self, inspection: HostInspection) -> bool:
+        """If the host needs the engine's packages, add their version to its state. Returns whether it does.
+
+        Raises:
+            ObservationError: the host can't be reached.
+        """
+        blueprint, state = inspection.blueprint_and_state
+        if packages := packages_to_install(blueprint, state):
+            limit = batch_limits.OFFER_SECONDS
+            script = host_questions.offers_script(blueprint.engine, state.family, packages, limit)
+            output = self.shell.read(inspection.spec, script, seconds=limit + batch_limits.LOOK_SECONDS)
+            inspection.keep(blueprint, with_offers(state, output.lines))
+        return bool(packages)
+
     def refusals(self, inspection: HostInspection) -> tuple[ShardwrightError, ...]:
         """The errors that forbid any change on the host, whatever the user allows; empty if there are none."""
         host, seen = inspection.spec, inspection.blueprint_and_state
@@ -212,7 +225,7 @@ class HostAccess:
         batch_limits.check_engine(inspection.spec, *inspection.blueprint_and_state, found)
 
     def _questions(self, host: HostSpec) -> str:
-        return host_questions.look_script(self.blueprints.of(host).values(), foresee=is_restoring(self.spec.security))
+        return host_questions.look_script(self.blueprints.of(host).values())
 
     def _keep(self, inspection: HostInspection, state: HostState) -> None:
         inspection.keep(self.blueprints.fitting(inspection.spec, state), state)

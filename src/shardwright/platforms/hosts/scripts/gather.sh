@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # versions.sh and selinux.sh stand before it
+# shellcheck shell=sh disable=SC2154 # reason.sh and selinux.sh stand before it
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
@@ -43,7 +43,8 @@ part_base() {
   say uid "$uid" "${name%\)}"
   if [ -r /etc/os-release ]; then
     # shellcheck disable=SC1091
-    (. /etc/os-release && say os "${ID-}" "${ID_LIKE-}" "${PRETTY_NAME-}")
+    (. /etc/os-release && say os "${ID-}" "${ID_LIKE-}" "${PRETTY_NAME-}" &&
+      say release "${VERSION_ID-}" "${UBUNTU_CODENAME:-${VERSION_CODENAME-}}")
   else
     say os "$(uname -s)" "" ""
   fi
@@ -80,59 +81,13 @@ debs() { # <package>...
     awk '$2 ~ /^h/ { print "held\t" $1 } $2 ~ /^.i$/ { print "package\t" $1 "\t" $3 }'
 }
 
-fits() { # <what the server says of its version>: within the bounds; without a process, as it is asked at every look
-  found=${1#*v=}
-  found=${found%% *}
-  case $found in '' | *[!0-9.]*) return 1 ;; esac
-  number "$found"
-  ours=$number
-  # shellcheck disable=SC2086
-  set -- $SW_BOUNDS
-  number "$2"
-  [ "$ours" -ge "$number" ] || return 1
-  [ $# -gt 2 ] || return 0
-  number "$4"
-  [ "$ours" -lt "$number" ]
-}
-
-number() { # <version>
-  IFS=.
-  # shellcheck disable=SC2086
-  set -- $1
-  unset IFS
-  number=$((${1:-0} * 1000000 + ${2:-0} * 1000 + ${3:-0}))
-}
-
-# Each question takes apt a second. So ask it only if a pin or another suite may forbid the version or upgrade other packages,
-# or if the run must know the version beforehand.
-particular() { [ -n "$SW_SUITE$SW_FORESEE" ] || grep -qsE '^Package:.*(\*|redis|valkey)' /etc/apt/preferences /etc/apt/preferences.d/*; }
-
-# shellcheck disable=SC2086
-part_offers() { foresee $SW_DEBS; }
-
-foresee() { # <package>...: what apt would install, by the lists that the host has, and what else that upgrades
-  chosen=$(choose "$SW_SUITE" "$SW_BOUNDS" "$1")
-  if [ -z "$chosen" ]; then
-    table "$SW_SUITE" "$1" | while read -r version priority; do
-      if [ "$priority" -lt 0 ] && within "$version" "$SW_BOUNDS"; then say pinned "$1" "$version"; fi
-    done
-    return
-  fi
-  say coming "$chosen"
-  for name in "$@"; do
-    shift
-    set -- "$@" "$name=$chosen"
-  done
-  apt-get -s -q -o "$one_index" install --no-install-recommends ${SW_SUITE:+-t "$SW_SUITE"} "$@" 2>/dev/null |
-    awk -v ours=" $* " '/^Inst / && $3 ~ /^\[/ && !index(ours, " " $2 "=") { gsub(/[][()]/, ""); print "upgrade\t" $2 "\t" $3 "\t" $4 }'
-}
 one_rpm() { rpm -q --qf 'package\t%{NAME}\t%{VERSION}-%{RELEASE}\n' "$1" 2>/dev/null | grep '^package'; }
 one_apk() { apk info -e "$1" >/dev/null 2>&1 && say package "$1" "$(apk info -v -e "$1" 2>/dev/null | head -n 1)"; }
 
 part_engine() {
   if [ -n "$SW_PACKAGES" ]; then
     # shellcheck disable=SC2086
-    if command -v dpkg-query >/dev/null; then debs $SW_PACKAGES
+    if [ -e /etc/debian_version ]; then debs $SW_PACKAGES # other systems have packages of dpkg, too
     elif command -v rpm >/dev/null; then each "$SW_PACKAGES" one_rpm
     elif command -v apk >/dev/null; then each "$SW_PACKAGES" one_apk; fi
   fi
@@ -497,9 +452,6 @@ main() { # <part>...
     seen=$seen$newline$found
     SW_SEEN_PIDS=$SW_SEEN_PIDS$newline$(each "$found" one_holder)
   done
-  # Separately, because apt may take longer than everything else.
-  version=${seen#*"${newline}engine$tab"}
-  if [ -n "$SW_DEBS" ] && ! fits "$version" && particular && command -v apt-get >/dev/null; then attempt 40 offers; fi
   say end
 }
 

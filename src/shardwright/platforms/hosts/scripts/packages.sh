@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# Installs the engine's packages: one function for each family of systems. apply.sh and versions.sh come before this text.
+# Installs the engine's packages: one function for each family of systems. apply.sh, versions.sh and dnf.sh come before it.
 
 hold_services() { # nothing that a package installs is started: only needed where no systemd honours a mask
   [ ! -d /run/systemd/system ] && [ ! -e /usr/sbin/policy-rc.d ] || return 0
@@ -89,12 +89,35 @@ install_debian() { # <version> <package>...
   apt "$patience" install --no-install-recommends ${suite:+-t "$suite"} "$@"
 }
 
-packages_redhat() { # <seconds> <suite> <bounds> <range in words> <package>...
-  shift 4
-  said=$(dnf -q -y install "$@" 2>&1 </dev/null) || {
-    printf '%s\n' "$said" | tail -n 3 >&2
-    return 1
-  }
+packages_redhat() { # <seconds to wait for locks> <planned version> <its module stream> <bounds> <range in words> <package>
+  patience=$1 chosen=$2 stream=$3 bounds=$4 words=$5
+  [ -n "$chosen" ] || choose_rpm "$bounds" "$6" || dnf_refused $? repoquery
+  (install_rpm "$6") 2>"$work/first" && return 0
+  grep -q 'dnf-failed' "$work/first" || { cat "$work/first" >&2; return 1; }
+  # dnf's lists may name files that the mirror has replaced.
+  choose_rpm "$bounds" "$6" --refresh || dnf_refused $? repoquery
+  install_rpm "$6"
+}
+
+install_rpm() { # <package>
+  [ -n "$chosen" ] || explain_no_rpm "$1"
+  [ -z "$stream" ] || dnf_with -y module enable "$stream" || dnf_refused $? "module enable $stream"
+  dnf_with -y install "$1-$chosen" || dnf_refused $? "install $1"
+}
+
+dnf_refused() { # <exit code> <command>
+  seen=$(dnf_complaints)
+  [ "$1" != "$locked" ] || refuse dnf-locked "$seen" "wait until that process has ended, then run again; its lock was left alone"
+  refuse dnf-failed "dnf $2: ${seen:-$(printf '%s\n' "$said" | tail -n 2 | tr '\n' ' ')}" \
+    "see what dnf $2 says on the host; or engine: bundled, which needs no repository"
+}
+
+explain_no_rpm() { # <package>
+  offers=$(printf '%s' "${fitting:-$offered}" | tr '\n' ' ')
+  [ -n "$offers" ] || [ -z "$failed" ] ||
+    refuse dnf-failed "dnf has no package $1: $failed" "repair /etc/yum.repos.d there; or engine: bundled"
+  refuse engine-not-offered "dnf offers $1 ${offers:-in no version}${obstacle:+, kept back by its $obstacle}; wanted version $words" \
+    "another engine.version in cluster.yml; or engine: bundled; see: dnf install $1"
 }
 
 packages_alpine() { # <seconds> <suite> <bounds> <range in words> <package>...

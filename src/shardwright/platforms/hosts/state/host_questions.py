@@ -10,9 +10,16 @@ from collections.abc import Iterable
 from functools import cache
 from importlib.resources import files
 
-from shardwright.engines import Version, VersionRange
+from shardwright.engines import Version, VersionRange, engine_of
 from shardwright.engines.known_modules import IN_PACKAGES
-from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource, ProgramSource
+from shardwright.platforms.hosts.blueprint.model import (
+    Blueprint,
+    BundleSource,
+    EngineInstall,
+    Instance,
+    PackageSource,
+    ProgramSource,
+)
 from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
 
@@ -27,17 +34,12 @@ def script_text(name: str) -> str:
     return files("shardwright.platforms.hosts").joinpath("scripts", name).read_text(encoding="utf-8")
 
 
-def look_script(blueprints: Iterable[Blueprint], *, foresee: bool = False) -> str:
-    """A script that inspects the host. `parse_host_state.parse` reads its output.
-
-    With `foresee`, it always asks apt which version of a missing engine it would install.
-    """
+def look_script(blueprints: Iterable[Blueprint]) -> str:
+    """A script that inspects the host. `parse_host_state.parse` reads its output."""
     blueprints = tuple(blueprints)
-    asked = _questions(blueprints) | {"SW_FORESEE": "yes" if foresee else ""}
+    asked = _questions(blueprints)
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
-    gather = shlex.quote(
-        "".join(map(script_text, ("reason.sh", "versions.sh", "selinux.sh", "program.sh", "gather.sh")))
-    )
+    gather = shlex.quote("".join(map(script_text, ("reason.sh", "selinux.sh", "program.sh", "gather.sh"))))
     return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
 
 
@@ -50,6 +52,19 @@ def _firewall(blueprint: Blueprint) -> str:
     if rules is not None:
         return f'[ "$(id -u)" != 0 ] || {command}'
     return f"if [ -e {shlex.quote(names.table_file)} ] || [ -e {names.unit_file} ]; then {command}; fi"
+
+
+def offers_script(engine: EngineInstall, family: str, packages: tuple[str, ...], seconds: int) -> str:
+    """A script that asks the package manager for the engine, at most so many seconds. See `parse.with_offers`."""
+    suite = engine.source.suite if isinstance(engine.source, PackageSource) else None
+    lines = (
+        f"SW_SUITE={shlex.quote(suite or '')} SW_BOUNDS={shlex.quote(engine_bounds(engine))}",
+        *map(script_text, ("versions.sh", "dnf.sh", "offers.sh")),
+        shlex.join((f"offers_{family}", *packages)),
+        "exit 0",
+    )
+    ask = shlex.join(("timeout", "-k", "5", str(seconds), "sh", "-c", "\n".join(lines)))
+    return f"{ask} </dev/null 2>/dev/null || printf 'no-offer\\tbusy\\n'\n"
 
 
 def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
@@ -66,9 +81,6 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     return {
         "SW_CLUSTER": first.cluster,
         "SW_PACKAGES": _lines(packages),
-        "SW_DEBS": " ".join(dict(source.packages).get("debian", ())) if isinstance(source, PackageSource) else "",
-        "SW_SUITE": (source.suite or "") if isinstance(source, PackageSource) else "",
-        "SW_BOUNDS": dpkg_bounds(first.engine.versions),
         "SW_SERVER": first.engine.server,
         "SW_PROGRAM": "yes" if isinstance(source, ProgramSource) else "",
         "SW_BUNDLE_CURRENT": source.current if isinstance(source, BundleSource) else "",
@@ -94,11 +106,16 @@ def _instance(instance: Instance) -> str:
     return "|".join((instance.name, instance.config, instance.data, instance.started, instance.pidfile))
 
 
-def dpkg_bounds(versions: str) -> str:
+def engine_bounds(engine: EngineInstall) -> str:
+    """The wanted versions of the engine, without those that are too old, as `dpkg_bounds`."""
+    return dpkg_bounds(engine.versions, Version(*engine_of(engine.product).series[0]))
+
+
+def dpkg_bounds(versions: str, oldest: Version | None = None) -> str:
     """A version range as words for `dpkg --compare-versions`: ``ge 7.0.0 lt 7.1.0``."""
     wanted = VersionRange.parse(versions)
     upper = f" lt {_plain(wanted.high)}" if wanted.high is not None else ""
-    return f"ge {_plain(wanted.low)}{upper}"
+    return f"ge {_plain(max(wanted.low, oldest or wanted.low))}{upper}"
 
 
 def _plain(version: Version) -> str:

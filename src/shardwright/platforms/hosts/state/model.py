@@ -141,6 +141,24 @@ class KernelState:
 
 
 @dataclass(frozen=True, slots=True)
+class Offers:
+    """What the package manager says if the installed engine doesn't fit.
+
+    Attributes:
+        stream: the module stream that dnf must enable for `HostState.coming`.
+        obstacle: why no version would be installed: none has the ``version``, apt lacks the ``suite``, dnf has a
+            ``lock``, an ``exclude``, another ``stream`` or a ``conflict``, or is ``busy``; or there is no ``manager``.
+        versions: then the versions that it has, newest first; those that fit, if any do.
+        error: then its complaints, such as about a repository.
+    """
+
+    stream: str = ""
+    obstacle: str = ""
+    versions: tuple[str, ...] = ()
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class HostState:
     """One host at one moment.
 
@@ -149,6 +167,7 @@ class HostState:
         uid_name: the name of that user; empty if it has none.
         sudo_refusal: what sudo printed when it refused us; empty if it worked or was not needed.
         os_id, os_like, os_name: from ``/etc/os-release``.
+        release: its version and code name, from the same file.
         init: ``systemd``, ``openrc`` or ``none``.
         epoch: the host's clock, in seconds since 1970.
         memory_kib, available_kib: MemTotal and MemAvailable.
@@ -163,7 +182,7 @@ class HostState:
         packages: which of the engine's packages are installed, with their versions.
         held: which of the engine's packages apt is told to hold.
         pinned: versions that fit but that a pin forbids, if no other version fits.
-        coming: the package version that apt would install, if the installed engine doesn't fit.
+        coming: the package version that apt or dnf would install, if the installed engine doesn't fit.
         upgrades: other packages that this installation would upgrade: name, old version, new version.
         engine: first line of the server binary's ``--version``; empty if there is no such binary.
         server: path of that binary without symbolic links.
@@ -207,6 +226,7 @@ class HostState:
     os_id: str = ""
     os_like: str = ""
     os_name: str = ""
+    release: tuple[str, str] = ("", "")
     init: str = "none"
     epoch: float = 0.0
     memory_kib: int = 0
@@ -222,6 +242,7 @@ class HostState:
     held: tuple[str, ...] = ()
     pinned: tuple[str, ...] = ()
     coming: str = ""
+    offers: Offers = Offers()
     upgrades: tuple[tuple[str, str, str], ...] = ()
     engine: str = ""
     server: str = ""

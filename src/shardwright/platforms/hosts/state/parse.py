@@ -18,6 +18,7 @@ from shardwright.platforms.hosts.state.model import (
     KernelState,
     MountState,
     NodesState,
+    Offers,
     PathState,
     ProcessState,
     UnitState,
@@ -27,6 +28,20 @@ from shardwright.platforms.hosts.state.model import (
 def parse(lines: Iterable[str]) -> HostState:
     """The state that the output of `gather.sh` describes. Never raises; ignores what it can't read."""
     return _Reader(lines).state()
+
+
+def with_offers(state: HostState, lines: Iterable[str]) -> HostState:
+    """The state with the package manager's answer, which is the output of `offers.sh`."""
+    reader = _Reader(lines)
+    version, stream, *_ = reader.one("coming")
+    obstacle, error, *_ = reader.one("no-offer")
+    return replace(
+        state,
+        coming=version,
+        offers=Offers(stream, obstacle, tuple(r[0] for r in reader.all("offer")), error),
+        pinned=tuple(f"{r[0]} {r[1]}" for r in reader.all("pinned")),
+        upgrades=tuple((r[0], r[1], r[2]) for r in reader.all("upgrade")),
+    )
 
 
 def _number(text: str, default: int = 0) -> int:
@@ -122,6 +137,7 @@ class _Reader:
             os_id=system[0],
             os_like=system[1],
             os_name=system[2],
+            release=(self.one("release")[0], self.one("release")[1]),
             init=self.one("init")[0] or "none",
             epoch=_number(self.one("epoch")[0]) + _number(self.one("epoch")[1]) / 1e9,
             memory_kib=_number(self.one("memory")[0]),
@@ -135,9 +151,6 @@ class _Reader:
             drill=self.one("drill")[0],
             packages=tuple((r[0], r[1]) for r in self.all("package")),
             held=tuple(r[0] for r in self.all("held")),
-            pinned=tuple(f"{r[0]} {r[1]}" for r in self.all("pinned")),
-            coming=self.one("coming")[0],
-            upgrades=tuple((r[0], r[1], r[2]) for r in self.all("upgrade")),
             engine=self.one("engine")[0],
             server=self.one("engine")[1],
             program_flaws=tuple((r[0], r[1]) for r in self.all("program-flaw")),

@@ -29,7 +29,8 @@ from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import module_refusals
 from shardwright.platforms.hosts.state.noexec import noexec_refusals
-from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, refused_changes
+from shardwright.platforms.hosts.state.offers import offer_refusals, package_downgrades
+from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, engine_paths, refused_changes
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.server.restore_access import is_restoring
@@ -154,8 +155,10 @@ def _system(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
             f"({known})",
             hint="engine: bundled needs no packages",
         )
-    elif isinstance(source, PackageSource) and not engine_fits(blueprint, state):
-        yield from _kept_back(who, blueprint, packages_for(source, state), state)
+    elif isinstance(source, PackageSource) and (state.offers.obstacle or not engine_fits(blueprint, state)):
+        yield from offer_refusals(who, blueprint.engine, packages_for(source, state), state)
+        if not any(engine_paths(who, blueprint, state)):
+            yield from package_downgrades(who, blueprint.engine, packages_for(source, state), state)
     if blueprint.manager is ServiceManager.SYSTEMD and state.init != "systemd":
         yield PlanError(
             "no-systemd",
@@ -175,23 +178,6 @@ def _openssl(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shard
             f"{who}: {OPENSSL} is missing: with TLS, servers need it to start after a crash",
             hint="install the package openssl there, then deploy",
         )
-
-
-def _kept_back(
-    who: str, blueprint: Blueprint, packages: tuple[str, ...], state: HostState
-) -> Iterator[ShardwrightError]:
-    """Errors if apt may not install or change the packages.
-
-    Without this check, apt would fail only after other hosts have the new engine.
-    """
-    wanted = f"{blueprint.engine.product} {blueprint.engine.versions}"
-    if held := " ".join(name for name in packages if name in state.held):
-        text = f"{who}: apt is told to hold {held} ({state.engine or 'not installed'}), wanted {wanted}"
-        yield PlanError("package-held", text, hint=f"apt-mark unhold {held}; deploy; then hold it again, if you want")
-    if state.pinned:
-        text = f"{who}: a pin forbids apt to install {', '.join(state.pinned)}, wanted {wanted}"
-        hint = f"see apt-cache policy {packages[0]}, and remove the pin from /etc/apt/preferences.d"
-        yield PlanError("package-pinned", text, hint=hint)
 
 
 def _address(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:

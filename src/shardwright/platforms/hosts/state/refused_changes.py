@@ -23,6 +23,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource,
 from shardwright.platforms.hosts.changes.plan import engine_fits
 from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
+from shardwright.platforms.hosts.state.offers import coming_version
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.server.config_lines import values_of
 from shardwright.spec.model import Mode, ServiceManager
@@ -325,8 +326,8 @@ def _running_engine(process: ProcessState) -> tuple[str, Version | None]:
 def _coming(blueprint: Blueprint, state: HostState) -> Version | VersionRange:
     """The version that the servers would have after a restart.
 
-    That is the version in the bundle, or the installed one if it fits, else the range of versions that may be
-    installed.
+    That is the version in the bundle, or the installed one if it fits, else the one that the package manager
+    would install, else the range of versions that it may install.
     """
     if isinstance(blueprint.engine.source, BundleSource):
         words = blueprint.engine.source.target.rsplit("/", 1)[-1].split("-")
@@ -334,7 +335,7 @@ def _coming(blueprint: Blueprint, state: HostState) -> Version | VersionRange:
             return Version.parse(words[-2])
     elif engine_fits(blueprint, state):
         return identify_binary(state.engine)[1]
-    return VersionRange.parse(blueprint.engine.versions)
+    return coming_version(state) or VersionRange.parse(blueprint.engine.versions)
 
 
 def _owner(who: str, blueprint: Blueprint, instance: Instance, state: HostState) -> Iterator[ShardwrightError]:

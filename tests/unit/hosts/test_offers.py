@@ -1,0 +1,98 @@
+"""What a plan says of the engine's version, from the answers of package managers."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+from tests.kit.environments import ROOT
+from tests.kit.lab.stand_in import SYSTEMS
+
+from shardwright.engines.systems import releases_of, systems
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.changes.plan import changes, engine_fits
+from shardwright.platforms.hosts.state.host_questions import engine_bounds
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.offers import offer_refusals
+from shardwright.platforms.hosts.state.parse import parse, with_offers
+
+
+def host(system: str, *lines: str) -> HostState:
+    name, like, version, title, _ = SYSTEMS[system]
+    return with_offers(parse([f"os\t{name}\t{like}\t{title}", f"release\t{version}", *lines]), lines)
+
+
+def wanting(blueprint: Blueprint, versions: str) -> Blueprint:
+    return replace(blueprint, engine=replace(blueprint.engine, versions=versions))
+
+
+@pytest.mark.parametrize(
+    ("state", "text"),
+    [
+        (host("ubuntu-26.04", "coming\t5:8.0.5-1ubuntu0.1"), "install redis-server redis-tools (Redis 8.0.5)"),
+        (
+            host("rocky-9", "coming\t0:7.0.12-2.module+el9.3.0+21263+4e58afe8\tredis:7"),
+            "install redis (Redis 7.0.12, with the module stream redis:7)",
+        ),
+        (
+            host("alma-9", "no-offer\tbusy"),
+            "install redis (version unknown: dnf is busy or slow; expected: Redis 7.0 (AppStream, module stream redis:7))",
+        ),
+        (host("alma-10", "no-offer\tbusy"), "install redis (version unknown: dnf is busy or slow)"),
+    ],
+)
+def test_the_plan_names_the_version(blueprint: Blueprint, state: HostState, text: str) -> None:
+    assert changes(blueprint, state).changes[0].text == text
+    assert list(offer_refusals("h1", blueprint.engine, ("redis",), state)) == []
+
+
+@pytest.mark.parametrize(
+    ("state", "versions", "code", "ways", "no_ways"),
+    [
+        (host("ubuntu-22.04", "no-offer\tversion", "offer\t5:6.0.16-1"), "any", "engine-not-offered", [], ["6.0"]),
+        (host("ubuntu-24.04", "no-offer\tversion"), "any", "engine-not-offered", ["Redis 7.0 (universe)"], []),
+        (host("ubuntu-24.04", "no-offer\tversion"), "8.2", "engine-not-offered", ["Valkey 7.2"], ["enable"]),
+        (host("amazon-2023", "no-offer\tversion"), "any", "engine-not-offered", ["engine: valkey"], ["redis6"]),
+        (host("rhel-9", "no-offer\tversion\tno mirror"), "any", "dnf-failed", ["/etc/yum.repos.d"], []),
+        (
+            host("rhel-9", "no-offer\tversion\tno mirror", "offer\t0:7.2.7-1"),
+            "8.2",
+            "engine-not-offered",
+            ['"7.2"'],
+            [],
+        ),
+        (
+            with_offers(parse(["os\talpine\t\tAlpine"]), ["no-offer\tmanager"]),
+            "8.2",
+            "os-unsupported",
+            ["apk add redis"],
+            [],
+        ),
+    ],
+)
+def test_a_refusal_says_what_would_work(
+    blueprint: Blueprint, state: HostState, versions: str, code: str, ways: list[str], no_ways: list[str]
+) -> None:
+    (error,) = offer_refusals("h1", wanting(blueprint, versions).engine, ("redis",), state)
+    assert error.code == code
+    assert [way for way in (*ways, "engine: bundled") if way not in error.hint] == []
+    assert [way for way in no_ways if way in error.hint] == []
+
+
+def test_any_version_is_not_one_that_is_too_old(blueprint: Blueprint) -> None:
+    anything = wanting(blueprint, "any")
+    assert not engine_fits(anything, host("rocky-9", "engine\tRedis server v=6.2.7 sha=0"))
+    assert engine_fits(anything, host("rocky-9", "engine\tRedis server v=7.0.12 sha=0"))
+    assert engine_bounds(wanting(blueprint, "<8").engine) == "ge 7.0.0 lt 8.0.0"
+
+
+def test_each_system_of_the_lab_is_known_and_the_manual_has_its_versions() -> None:
+    assert [name for name, (os_id, _, version, *_) in SYSTEMS.items() if not releases_of(os_id, version)] == []
+    assert releases_of("rocky", "90") == ()
+    page = (ROOT / "docs/systems.md").read_text(encoding="utf-8")
+    for system in systems():
+        row = next(line for line in page.splitlines() if line.startswith(f"| {system.title} |"))
+        for product, cell in zip(("redis", "valkey"), row.split("|")[2:4], strict=True):
+            known = [release.number for release in system.releases if release.product == product]
+            assert re.findall(r"\*\*(.*?)\*\*", cell) == known, system.title
