@@ -312,6 +312,11 @@ _MOUNTS = [
     {"source": f"memory{n}", "target": f"/mnt/{n}", "fstype": kind, "options": [f"mode=070{n}"]}
     for n, kind in ((1, "tmpfs"), (2, "ramfs"))
 ]
+_REPOSITORIES = [
+    {"name": name, "url": f"file:///{name}", "key": f"file:///{name}.asc", "fingerprint": digit * 40}
+    | {"suite": name, "component": name}
+    for name, digit in (("redis", "A"), ("valkey", "B"))
+]
 THREE_HOSTS = {
     "name": "back",
     "engine": {"product": "redis"},
@@ -325,6 +330,10 @@ OF_HOSTS = {
     "version that apt lacks": values("engine.version", "8.8", refused="engine-not-offered"),
     "suite": values("engine.suite", "bookworm", "stable"),
     "program": values("engine.program", "/usr/bin/redis-server", "/bin/redis-server"),
+    "repository that is not there": way(
+        *({"engine": {"product": one["name"], "version": "8.0", "repository": one}} for one in _REPOSITORIES),
+        refused="repository-unreadable",
+    ),
     "exports": way(*({"storage": [one]} for one in _EXPORTS), refused="mount-hides-data"),
     "mounts": way(*({"mounts": [one]} for one in _MOUNTS), stays="/mnt/[12]"),
     "product": values("engine.product", "valkey", "bundled", final="upgrade-path"),  # last: the hosts stay like this

@@ -36,6 +36,7 @@ from shardwright.spec.policy_schema import (
     SecurityContextSection,
     SelectorSection,
 )
+from shardwright.spec.repository_schema import RepositorySection
 from shardwright.spec.scalars import is_secret, key_shown, printable, shown
 from shardwright.spec.schema import (
     EngineSection,
@@ -74,6 +75,7 @@ _IN_PEER: Mapping[tuple[str, ...], type[Section]] = {
 _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     (): SpecSection,
     ("engine",): EngineSection,
+    ("engine", "repository"): RepositorySection,
     ("ssh",): SshSection,
     ("hosts", "*"): HostSection,
     ("hosts",): InventorySection,

@@ -62,6 +62,8 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
         "description": engine.get("description", ""),
         "anyOf": [{"enum": products}, {"$ref": "#/$defs/EngineSection"}],
     }
+    parts["EngineSection"]["properties"]["repository"]["anyOf"].insert(0, {"enum": ["redis"]})
+    parts["RepositorySection"]["properties"]["fingerprint"]["type"] = ["string", "array"]
     hosts = made["properties"]["hosts"]
     made["properties"]["hosts"] = {
         "description": hosts.pop("description"),

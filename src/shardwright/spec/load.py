@@ -46,6 +46,7 @@ from shardwright.spec.model import (
     Transport,
     UserSpec,
 )
+from shardwright.spec.repository import repository_of
 from shardwright.spec.schema import EngineSection, HostSection, InventoryHostSection, PersistenceSection
 from shardwright.spec.security_schema import SecuritySection
 from shardwright.spec.spec_text import spec_text
@@ -136,6 +137,7 @@ def loads(
         engine_source.settle(made)
         checks.check(made)
         engine_source.check(made)
+        made.sections["repository"] = repository_of(made)
         storage.check(made)
         kubernetes.check(made)
         tls.check(made)
@@ -168,7 +170,12 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
     return ClusterSpec(
         name=at["name"],
         engine=EngineChoice(
-            Product(engine.product), engine.version, bundle, engine.suite or None, program=engine.program or None
+            Product(engine.product),
+            engine.version,
+            bundle,
+            engine.suite or None,
+            program=engine.program or None,
+            repository=at["repository"],
         ),
         shards=at["shards"],
         replicas=at["replicas"],

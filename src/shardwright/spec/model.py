@@ -21,6 +21,7 @@ from shardwright.spec.expose_model import Expose
 from shardwright.spec.firewall_model import FirewallSpec
 from shardwright.spec.mounts import MountSpec
 from shardwright.spec.policy_model import DEFAULT_IDS, NetworkRules, Patch, pod_security
+from shardwright.spec.repository_model import Repository
 from shardwright.spec.sidecars import Sidecar
 from shardwright.spec.tls_model import AuthClients, Tls
 
@@ -89,6 +90,7 @@ class EngineChoice:
     """Another Debian suite to install from, such as ``bookworm-backports``; None: the suites of the host."""
     program: str | None = None
     """Path of a server that the user provides on the hosts."""
+    repository: Repository | None = None
 
     @property
     def from_bundle(self) -> bool:

@@ -28,6 +28,7 @@ from shardwright.spec.model import (
 from shardwright.spec.modules_schema import ModuleSection
 from shardwright.spec.names import refuse
 from shardwright.spec.policy_schema import NetworkPolicySection, PatchSection, SecurityContextSection, policy_or_false
+from shardwright.spec.repository_schema import RepositorySection
 from shardwright.spec.section import PathText, Section
 from shardwright.spec.security_schema import PasswordSection, SecuritySection, TlsSection, UserSection
 from shardwright.spec.sidecars import EXPORTER, HAPROXY, Listen
@@ -64,6 +65,7 @@ class EngineSection(Section):
     bundle: PathText = Field(default="", description="path of a bundle")
     suite: DomainText = Field(default="", description="a Debian suite, such as bookworm-backports")
     program: PathText = Field(default="", description="path of your own server on the hosts")
+    repository: RepositorySection | None = Field(default=None, description="redis, valkey, or a URL and its key")
 
     @model_validator(mode="before")
     @classmethod

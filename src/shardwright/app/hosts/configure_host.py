@@ -30,6 +30,8 @@ def inspect_host(
         ObservationError: the host can't be looked at.
     """
     access.look(inspection)
+    if needs_consent:
+        access.ask_repository(inspection)
     if errors := access.refusals(inspection):
         return errors
     # Only now, as it takes long: a host whose servers somebody else has installed is refused above.

@@ -127,7 +127,7 @@ def engine_install(spec: ClusterSpec, bundle: BundleFacts | None = None) -> Engi
 
 def _from_packages(spec: ClusterSpec, engine: Engine) -> EngineInstall:
     packages = tuple((family.value, names) for family, names in engine.packages.items())
-    source = PackageSource(packages, spec.engine.suite)
+    source = PackageSource(packages, spec.engine.suite, spec.engine.repository)
     openrc = spec.service_manager is ServiceManager.OPENRC
     services = [*engine.services.values(), *(engine.sentinel_services.values() if spec.sentinel is not None else ())]
     named = [unit for names in services for unit in names if unit.endswith(".service") is not openrc]

@@ -14,6 +14,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.firewall.rules import Rules
 from shardwright.spec.model import ServiceManager
+from shardwright.spec.repository_model import Repository
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +26,7 @@ class PackageSource:
 
     packages: tuple[tuple[str, tuple[str, ...]], ...]
     suite: str | None = None
+    repository: Repository | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,13 @@ class InstallPackages:
 
 
 @dataclass(frozen=True, slots=True)
+class InstallFromRepository(InstallPackages):
+    """Install the engine from `engine.repository`. `words` are the first arguments of the shell function `fetch_engine`."""
+
+    words: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class InstallBundle:
     """Install the engine from the archive on the control machine."""
 

@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.changes.actions import (
     EnableInstances,
     FirewallChange,
     InstallBundle,
+    InstallFromRepository,
     InstallPackages,
     MarkInstances,
     MaskUnit,
@@ -91,6 +92,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     steps = [writer.step(number, change) for number, change in enumerate(changes)]
     removes = any(isinstance(c.action, Remove) for c in changes)
     names = _LIBRARY + (("remove.sh", "prune.sh") if removes else ())
+    names += repository_scripts(family) if any(isinstance(c.action, InstallFromRepository) for c in changes) else ()
     library = [script_text(name) for name in names]
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
     if any(isinstance(c.action, FirewallChange) for c in changes):
@@ -103,6 +105,11 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
 def payload(archive: bytes) -> bytes:
     """The lines that must follow a `batch_script` that installs this bundle."""
     return b"#payload\n%b#end of payload\n" % base64.encodebytes(archive)
+
+
+def repository_scripts(family: str) -> tuple[str, str]:
+    """The names of the scripts that get the engine from `engine.repository`."""
+    return "repository.sh", "repository_apt.sh" if family == "debian" else "repository_dnf.sh"
 
 
 def seed_library(blueprint: Blueprint) -> str:
@@ -189,6 +196,8 @@ class _Writer:
                 return self._call("step", number, "mask", unit, *["reload"] * (number == self.last_mask))
             case RemovePolicy():
                 return self._call("step", number, "release_policy")
+            case InstallFromRepository(packages=packages, words=words):
+                return self._call("step", number, "repository_install", str(self.lock_wait), *words, *packages)
             case InstallPackages() as install:
                 return self._packages(number, install)
             case InstallBundle():

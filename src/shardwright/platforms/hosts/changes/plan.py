@@ -44,6 +44,8 @@ from shardwright.platforms.hosts.changes.actions import (
 )
 from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_restorable
 from shardwright.platforms.hosts.firewall import changes as firewall
+from shardwright.platforms.hosts.repository.changes import install_from_repository, remove_pins
+from shardwright.platforms.hosts.repository.channel import repository_of
 from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
 from shardwright.platforms.hosts.state.model import HostState, PathState
@@ -136,7 +138,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
 
 def engine_fits(blueprint: Blueprint, state: HostState) -> bool:
     """Whether the server binary exists and reports the wanted product and a wanted version."""
-    if not state.engine:
+    if not state.engine or state.superseded:
         return False
     try:
         product, version = identify_binary(state.engine)
@@ -167,7 +169,13 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
         for unit in engine.masked_units:
             if unit.endswith(".service") and state.unit(unit).load != "masked":
                 yield Change(Stage.ENGINE, f"mask {unit}", MaskUnit(unit))
-    if isinstance(engine.source, PackageSource):
+    if repository_of(blueprint) is None:
+        yield from (Change(Stage.ENGINE, text, action) for text, action in remove_pins(blueprint, state))
+    if isinstance(engine.source, PackageSource) and engine.source.repository is not None:
+        wanted, fits = packages_for(engine.source, state), engine_fits(blueprint, state)
+        for text, action in install_from_repository(blueprint, state, wanted, fits=fits):
+            yield Change(Stage.ENGINE, text, action)
+    elif isinstance(engine.source, PackageSource):
         wanted = packages_for(engine.source, state)
         missing = [name for name in wanted if name not in dict(state.packages)]
         if missing or not engine_fits(blueprint, state):

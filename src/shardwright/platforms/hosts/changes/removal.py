@@ -16,6 +16,7 @@ from shardwright.platforms.hosts.blueprint.sidecars import remove_sidecars
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.firewall.changes import removal_changes
+from shardwright.platforms.hosts.repository.changes import remove_pins
 from shardwright.platforms.hosts.state.data_directories import mark_of
 from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState
@@ -126,6 +127,7 @@ def _files(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     if there and blueprint.ca:
         yield Change(Removal.FILES, "remove the CAs that servers trusted before", Remove(("drop_cas", blueprint.ca)))
     yield from unused_certificates(blueprint, state)
+    yield from (Change(Removal.FILES, text, action) for text, action in remove_pins(blueprint, state))
     source = blueprint.engine.source
     if isinstance(source, BundleSource) and state.bundle_current is not None:
         prefix = source.target.rsplit("/", 1)[0]

@@ -22,6 +22,7 @@ from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies
 from shardwright.platforms.hosts.changes import batch_limits, change_script
 from shardwright.platforms.hosts.changes.actions import InstallBundle
 from shardwright.platforms.hosts.changes.plan import Change, HostChanges, changes, packages_to_install
+from shardwright.platforms.hosts.control.ask_repository import ask_repository, with_earlier_offer
 from shardwright.platforms.hosts.control.prove_firewall import origin_of
 from shardwright.platforms.hosts.firewall import refusals as firewall
 from shardwright.platforms.hosts.script_errors import change_error, subject
@@ -152,6 +153,11 @@ class HostAccess:
             inspection.keep(blueprint, with_offers(state, output.lines))
         return bool(packages)
 
+    def ask_repository(self, inspection: HostInspection) -> None:
+        """Add the offer of `engine.repository` to the state of the host, if it needs one."""
+        blueprint, state = inspection.blueprint_and_state
+        inspection.keep(blueprint, ask_repository(self.shell, inspection.spec, blueprint, state))
+
     def refusals(self, inspection: HostInspection) -> tuple[ShardwrightError, ...]:
         """The errors that forbid any change on the host, whatever the user allows; empty if there are none."""
         host, seen = inspection.spec, inspection.blueprint_and_state
@@ -228,7 +234,8 @@ class HostAccess:
         return host_questions.look_script(self.blueprints.of(host).values())
 
     def _keep(self, inspection: HostInspection, state: HostState) -> None:
-        inspection.keep(self.blueprints.fitting(inspection.spec, state), state)
+        blueprint = self.blueprints.fitting(inspection.spec, state)
+        inspection.keep(blueprint, with_earlier_offer(blueprint, state, inspection.state))
 
 
 def attachment_of(found: Sequence[Change], blueprint: Blueprint) -> bytes:

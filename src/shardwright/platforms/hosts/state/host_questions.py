@@ -22,6 +22,7 @@ from shardwright.platforms.hosts.blueprint.model import (
 )
 from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
+from shardwright.platforms.hosts.repository.channel import pin_paths
 
 REDIS_DEFAULT_PORT = 6379
 OPENSSL = "/usr/bin/openssl"
@@ -77,6 +78,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     data = [disk_place(first, i) for i in every]
     ours = [d.path for b in blueprints for d in b.directories] + [f.path for b in blueprints for f in b.files]
     places = [*ours, *first.programs, first.certificate, *([OPENSSL] if first.encrypted else [])]
+    places += pin_paths(first.cluster)
     places += Names.of(first).paths
     return {
         "SW_CLUSTER": first.cluster,

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
+from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.spec.model import ServiceManager
 
@@ -159,6 +160,19 @@ class Offers:
 
 
 @dataclass(frozen=True, slots=True)
+class RepositoryOffer:
+    """The version of the server's package that `engine.repository` has for a host, and the checked keys.
+
+    If it has none, `refusal` is the code, the text and the hint of the reason.
+    """
+
+    package: str = ""
+    version: str = ""
+    keys: SigningKeys | None = None
+    refusal: tuple[str, str, str] | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class HostState:
     """One host at one moment.
 
@@ -184,6 +198,7 @@ class HostState:
         pinned: versions that fit but that a pin forbids, if no other version fits.
         coming: the package version that apt or dnf would install, if the installed engine doesn't fit.
         upgrades: other packages that this installation would upgrade: name, old version, new version.
+        repository: the answer of `engine.repository`; None if it was not asked.
         engine: first line of the server binary's ``--version``; empty if there is no such binary.
         server: path of that binary without symbolic links.
         program_flaws: why servers could not run the user's own binary: a word of `program.sh`, and details.
@@ -244,6 +259,7 @@ class HostState:
     coming: str = ""
     offers: Offers = Offers()
     upgrades: tuple[tuple[str, str, str], ...] = ()
+    repository: RepositoryOffer | None = None
     engine: str = ""
     server: str = ""
     program_flaws: tuple[tuple[str, str], ...] = ()
@@ -302,6 +318,12 @@ class HostState:
         words = {self.os_id, *self.os_like.split()}
         families = {"debian": {"debian", "ubuntu"}, "redhat": {"rhel", "fedora", "centos"}, "alpine": {"alpine"}}
         return next((name for name, members in families.items() if words & members), self.os_id)
+
+    @property
+    def superseded(self) -> bool:
+        """Whether the engine's package is about to be replaced by one of `engine.repository`."""
+        offer = self.repository
+        return offer is not None and offer.version not in ("", dict(self.packages).get(offer.package))
 
     def lends(self, port: int) -> bool:
         """Whether the kernel may use this port for an outgoing connection."""

@@ -13,6 +13,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, PackageSource
 from shardwright.platforms.hosts.blueprint.sidecars import program_refusals
 from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
+from shardwright.platforms.hosts.repository.changes import repository_refusals
 from shardwright.platforms.hosts.script_errors import subject, sudo_rule
 from shardwright.platforms.hosts.state.data_directories import (
     busy_mounts,
@@ -56,6 +57,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *_system(who, blueprint, state),
         *engine_program_refusals(who, blueprint, state),
         *unsupported(who, spec, blueprint, state),
+        *repository_refusals(who, state),
         *_openssl(who, blueprint, state),
         *program_refusals(who, blueprint, state),
         *module_refusals(who, blueprint, state),

@@ -1,0 +1,59 @@
+"""The package repositories of the engines' makers: where they are, and which keys sign them.
+
+Sources: Redis's installation pages for APT and RPM (redis/docs), and Valkey's publishing scripts
+(valkey-io/valkey-release-automation). Valkey's have no fingerprint, so the user must give it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from types import MappingProxyType
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """The part of a maker's site for one package manager. `path` and `key` are relative to the site."""
+
+    path: str
+    key: str
+    fingerprints: tuple[str, ...] = ()
+    suite: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Maker:
+    """The site of a maker. `page` tells users about its keys."""
+
+    site: str
+    page: str
+    apt: Layout
+    dnf: Layout
+
+
+MAKERS: Mapping[str, Maker] = MappingProxyType(
+    {
+        "redis": Maker(
+            site="https://packages.redis.io",
+            page="https://redis.io/docs/latest/operate/oss_and_stack/install/install-stack/",
+            apt=Layout("deb", "keys/deb", ("7D18B3118601AE8E7164060C1DAFBC586C45B649",)),
+            dnf=Layout("rpm/rockylinux{major}", "keys/rpm", ("5DAA5A7FCE7450B903D32E3729433865E9392AB4",)),
+        ),
+        "valkey": Maker(
+            site="https://download.valkey.io/packaging",
+            page="https://valkey.io/valkey-release-automation/",
+            apt=Layout("valkey-{series}/deb/{system}", "GPG-KEY-valkey.asc", suite="$(ARCH)/"),
+            dnf=Layout("valkey-{series}/rpm/{system}/$basearch", "GPG-KEY-valkey.asc"),
+        ),
+    }
+)
+REVOKED = frozenset({"54318FA4052D1E61A6B6F7BB5F4349D6BF53AA0C"})
+"""Redis says that its former key is compromised. Many guides still name it."""
+
+COMPANIONS: Mapping[str, tuple[str, ...]] = MappingProxyType(
+    {
+        "redis": ("redis", "redis-sentinel"),
+        "valkey": ("valkey-sentinel", "valkey-dev", "valkey-compat-redis", "valkey-compat-redis-dev"),
+    }
+)
+"""Debian packages that a deploy doesn't need. If a host has them, they must have the version of the server."""
