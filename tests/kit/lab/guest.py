@@ -69,6 +69,7 @@ HOST_INIT = """\
 ip address add {address}/24 dev vec0
 ip link set vec0 up
 ip route add default via {gateway}
+{before_init}
 exec /sbin/init
 """
 
@@ -129,13 +130,16 @@ def user_mode_linux(home: Path, network: Network, number: int, words: str) -> It
 
 
 @contextmanager
-def own_kernel(host: LabHost, *packages: str) -> Iterator[None]:
-    """Install packages on a lab host, and boot a copy of its disk as a guest. Then only `host.ssh` reaches it."""
+def own_kernel(host: LabHost, *packages: str, before_init: str = "") -> Iterator[None]:
+    """Install packages on a lab host, and boot a copy of its disk as a guest. Then only `host.ssh` reaches it.
+
+    `before_init` are shell commands that the guest runs before it starts systemd.
+    """
     install_guest_tools()
     machine, disk = host.machine, host.machine.home / "disk.img"
     host.exec(f"apt-get update -q && apt-get install -qy --no-install-recommends {' '.join(packages)}", timeout=600)
     host.exec("systemctl disable lab-kernel.service lab-hugepages.path")
-    init = HOST_INIT.format(address=host.address, gateway=machine.network.gateway)
+    init = HOST_INIT.format(address=host.address, gateway=machine.network.gateway, before_init=before_init)
     host.exec("cat >/init && chmod 755 /init", stdin=init)
     machine.kill()
     machine.mount()
