@@ -22,6 +22,8 @@ FORMAT = 1
 """Increased when older versions can no longer read a set."""
 PARTIAL_FORMAT = 2
 """Only for a set that lacks shards. Older versions refuse it, and can still read the whole sets of this version."""
+MODULES_FORMAT = 3
+"""Only for a set of servers with modules, whole or partial. Older versions would restore it without its search indexes."""
 _FILES = (f".{MANIFEST}", SIGNATURE, ".*.done", *(n + end for n in ("*.rdb", USERS, SPEC) for end in ("", ENCRYPTED)))
 
 
@@ -39,7 +41,7 @@ def is_torn(backup: BackupSet, sizes: Mapping[str, int]) -> bool:
 def to_json(backup: BackupSet) -> str:
     """Return the text of the manifest."""
     fields = {
-        "format": PARTIAL_FORMAT if backup.partial else FORMAT,
+        "format": MODULES_FORMAT if backup.modules else PARTIAL_FORMAT if backup.partial else FORMAT,
         "name": backup.name,
         "cluster": backup.cluster,
         "made": backup.made,
@@ -67,8 +69,8 @@ def from_json(text: str) -> BackupSet:
     """
     try:
         fields: dict[str, Any] = json.loads(text)
-        if (found := fields["format"]) not in (FORMAT, PARTIAL_FORMAT):
-            raise ValueError(f"format {found!r}, wanted {FORMAT} or {PARTIAL_FORMAT}")
+        if (found := fields["format"]) not in (FORMAT, PARTIAL_FORMAT, MODULES_FORMAT):
+            raise ValueError(f"format {found!r}, wanted {FORMAT} to {MODULES_FORMAT}")
         backup = BackupSet(
             name=fields["name"],
             cluster=fields["cluster"],
@@ -80,7 +82,7 @@ def from_json(text: str) -> BackupSet:
             functions=fields["functions"],
             users=tuple(map(_user, fields["users"])),
             files=fields.get("files", {}),
-            missing_shards=tuple(map(str, fields["missing_shards"])) if found == PARTIAL_FORMAT else (),
+            missing_shards=tuple(map(str, fields.get("missing_shards", ()))) if found != FORMAT else (),
             modules=tuple(map(_module, fields.get("modules", ()))),
             indexes=int(fields.get("search_indexes", 0)),
         )

@@ -49,6 +49,15 @@ def test_a_partial_manifest_keeps_its_bytes() -> None:
     assert to_json(backup) == PARTIAL
 
 
+def test_a_manifest_with_modules_has_its_own_format_whole_or_partial() -> None:
+    text = Path(__file__).with_name("manifest-format-3.json").read_text()
+    backup = from_json(text)
+    assert [(module.name, module.path) for module in backup.modules] == [("tally", "/opt/modules/tally.so")]
+    assert to_json(backup) == text
+    partial = replace(from_json(PARTIAL), modules=backup.modules, indexes=2)
+    assert (json.loads(to_json(partial))["format"], from_json(to_json(partial))) == (3, partial)
+
+
 @pytest.mark.parametrize("change", [{"format": 1}, {"missing_shards": []}, {"shards": []}])
 def test_only_a_set_that_says_so_may_lack_slots(change: dict[str, object]) -> None:
     with pytest.raises(ValueError, match="no shard holds the slots"):
