@@ -34,7 +34,7 @@ DOORS = {
         *("shardwright/spec/draft.py", "shardwright/spec/schema.py", "shardwright/spec/policy_schema.py"),
         *("shardwright/spec/section.py", "shardwright/spec/security_schema.py", "shardwright/spec/storage_schema.py"),
         *("shardwright/spec/expose_schema.py", "shardwright/spec/firewall_schema.py"),
-        "shardwright/spec/modules_schema.py",
+        *("shardwright/spec/modules_schema.py", "shardwright/spec/repository_schema.py"),
     ],
     "pydantic_core": ["shardwright/spec/names.py", "shardwright/spec/security_schema.py"],
     "rich": ["shardwright/report/terminal.py", "shardwright/report/terminal_tables.py"],

@@ -1,7 +1,7 @@
 """The package repositories of the engines' makers: where they are, and which keys sign them.
 
-Sources: Redis's installation pages for APT and RPM (redis/docs), and Valkey's publishing scripts
-(valkey-io/valkey-release-automation). Valkey's have no fingerprint, so the user must give it.
+Sources: Redis's installation pages for APT and RPM (redis/docs), Valkey's publishing scripts
+(valkey-io/valkey-release-automation), and for Valkey's fingerprint Dockerfile-pkg.template of valkey-io/valkey-container.
 """
 
 from __future__ import annotations
@@ -17,33 +17,31 @@ class Layout:
 
     path: str
     key: str
-    fingerprints: tuple[str, ...] = ()
+    fingerprints: tuple[str, ...]
     suite: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Maker:
-    """The site of a maker. `page` tells users about its keys."""
+    """The site of a maker."""
 
     site: str
-    page: str
     apt: Layout
     dnf: Layout
 
 
+_VALKEY_KEYS = ("8A7E329444EBA7A083C8B884568774152429690D",)
 MAKERS: Mapping[str, Maker] = MappingProxyType(
     {
         "redis": Maker(
             site="https://packages.redis.io",
-            page="https://redis.io/docs/latest/operate/oss_and_stack/install/install-stack/",
             apt=Layout("deb", "keys/deb", ("7D18B3118601AE8E7164060C1DAFBC586C45B649",)),
             dnf=Layout("rpm/rockylinux{major}", "keys/rpm", ("5DAA5A7FCE7450B903D32E3729433865E9392AB4",)),
         ),
         "valkey": Maker(
             site="https://download.valkey.io/packaging",
-            page="https://valkey.io/valkey-release-automation/",
-            apt=Layout("valkey-{series}/deb/{system}", "GPG-KEY-valkey.asc", suite="$(ARCH)/"),
-            dnf=Layout("valkey-{series}/rpm/{system}/$basearch", "GPG-KEY-valkey.asc"),
+            apt=Layout("valkey-{series}/deb/{system}", "GPG-KEY-valkey.asc", _VALKEY_KEYS, suite="$(ARCH)/"),
+            dnf=Layout("valkey-{series}/rpm/{system}/$basearch", "GPG-KEY-valkey.asc", _VALKEY_KEYS),
         ),
     }
 )
@@ -57,3 +55,12 @@ COMPANIONS: Mapping[str, tuple[str, ...]] = MappingProxyType(
     }
 )
 """Debian packages that a deploy doesn't need. If a host has them, they must have the version of the server."""
+
+
+def oldest_series(maker: str, family: str, os_id: str) -> tuple[int, int] | None:
+    """The oldest supported series that a maker publishes for a system; None if it has no repository for it."""
+    if family not in ("debian", "redhat") or (maker == "redis" and os_id in ("amzn", "fedora")):
+        return None
+    if maker == "valkey":
+        return 7, 2
+    return (7, 0) if family == "debian" else (8, 0)

@@ -62,7 +62,7 @@ def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
         "description": engine.get("description", ""),
         "anyOf": [{"enum": products}, {"$ref": "#/$defs/EngineSection"}],
     }
-    parts["EngineSection"]["properties"]["repository"]["anyOf"].insert(0, {"enum": ["redis"]})
+    parts["EngineSection"]["properties"]["repository"]["anyOf"].insert(0, {"enum": ["redis", "valkey"]})
     parts["RepositorySection"]["properties"]["fingerprint"]["type"] = ["string", "array"]
     hosts = made["properties"]["hosts"]
     made["properties"]["hosts"] = {

@@ -71,18 +71,10 @@ def _applies(draft: Draft, engine: EngineSection, section: RepositorySection) ->
 
 
 def _require_fields(draft: Draft, section: RepositorySection) -> None:
-    maker = MAKERS.get(section.name)
-    if maker is None:
-        needed = {"url": section.url, "key": section.key, "fingerprint": section.fingerprint}
-        if missing := [name for name, value in needed.items() if not value]:
-            hint = "write  repository: {url: URL, key: URL or PATH, fingerprint: HEX}, or the name redis or valkey"
-            draft.refuse("field-missing", _AT, f"no {' and no '.join(missing)}", "url, key and fingerprint", hint)
-    elif not (section.fingerprint or maker.apt.fingerprints):
-        hint = (
-            f"write  repository: {{name: {section.name}, fingerprint: HEX}}; gpg prints it for the key "
-            f"{maker.site}/{maker.apt.key}; compare that with the key of {maker.page}"
-        )
-        draft.refuse("field-missing", _AT, "no fingerprint", "the fingerprint of the signing key", hint)
+    needed = {"url": section.url, "key": section.key, "fingerprint": section.fingerprint}
+    if not section.name and (missing := [name for name, value in needed.items() if not value]):
+        hint = "write  repository: {url: URL, key: URL or PATH, fingerprint: HEX}, or the name redis or valkey"
+        draft.refuse("field-missing", _AT, f"no {' and no '.join(missing)}", "url, key and fingerprint", hint)
 
 
 def _local_keys(draft: Draft, section: RepositorySection) -> SigningKeys | None:

@@ -142,7 +142,7 @@ def environment_text(
     """
     body = _remote(_parsed(hosts), shards, replicas, mode) if hosts else _local(name, shards * (1 + replicas), memory)
     if engine == "redis":
-        body.append(f"# modules: [{', '.join(KNOWN)}] # in Redis's own packages, not in those of distributions")
+        body.append(f"# modules: [{', '.join(KNOWN)}] # with engine.repository: redis; distributions lack them")
     return "\n".join([*head_lines(name, engine, shards, replicas, mode), *body]) + "\n"
 
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
+import subprocess
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from tests.kit.environments import ROOT
@@ -11,11 +14,15 @@ from tests.kit.lab.stand_in import SYSTEMS
 
 from shardwright.engines.systems import releases_of, systems
 from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.changes.change_script import batch_script
 from shardwright.platforms.hosts.changes.plan import changes, engine_fits
-from shardwright.platforms.hosts.state.host_questions import engine_bounds
+from shardwright.platforms.hosts.state.host_questions import engine_bounds, offers_script
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.offers import offer_refusals
 from shardwright.platforms.hosts.state.parse import parse, with_offers
+from shardwright.spec.load import loads
+
+MAKER = "repository: redis}"
 
 
 def host(system: str, *lines: str) -> HostState:
@@ -50,10 +57,10 @@ def test_the_plan_names_the_version(blueprint: Blueprint, state: HostState, text
 @pytest.mark.parametrize(
     ("state", "versions", "code", "ways", "no_ways"),
     [
-        (host("ubuntu-22.04", "no-offer\tversion", "offer\t5:6.0.16-1"), "any", "engine-not-offered", [], ["6.0"]),
+        (host("ubuntu-22.04", "no-offer\tversion", "offer\t5:6.0.16-1"), "any", "engine-not-offered", [MAKER], ["6.0"]),
         (host("ubuntu-24.04", "no-offer\tversion"), "any", "engine-not-offered", ["Redis 7.0 (universe)"], []),
         (host("ubuntu-24.04", "no-offer\tversion"), "8.2", "engine-not-offered", ["Valkey 7.2"], ["enable"]),
-        (host("amazon-2023", "no-offer\tversion"), "any", "engine-not-offered", ["engine: valkey"], ["redis6"]),
+        (host("amazon-2023", "no-offer\tversion"), "any", "engine-not-offered", ["engine: valkey"], ["redis6", MAKER]),
         (host("rhel-9", "no-offer\tversion\tno mirror"), "any", "dnf-failed", ["/etc/yum.repos.d"], []),
         (
             host("rhel-9", "no-offer\tversion\tno mirror", "offer\t0:7.2.7-1"),
@@ -62,13 +69,8 @@ def test_the_plan_names_the_version(blueprint: Blueprint, state: HostState, text
             ['"7.2"'],
             [],
         ),
-        (
-            with_offers(parse(["os\talpine\t\tAlpine"]), ["no-offer\tmanager"]),
-            "8.2",
-            "os-unsupported",
-            ["apk add redis"],
-            [],
-        ),
+        (host("rhel-9", "no-offer\tmanager"), "8.2", "os-unsupported", ["install dnf"], []),
+        (host("rhel-9", "no-offer\tversion"), "7.4", "engine-not-offered", [], ["repository: redis"]),
     ],
 )
 def test_a_refusal_says_what_would_work(
@@ -78,6 +80,38 @@ def test_a_refusal_says_what_would_work(
     assert error.code == code
     assert [way for way in (*ways, "engine: bundled") if way not in error.hint] == []
     assert [way for way in no_ways if way in error.hint] == []
+
+
+@pytest.mark.parametrize(("product", "versions"), [("redis", "8.2"), ("valkey", "any"), ("valkey", ">=8.0,<9")])
+def test_the_makers_repository_in_a_hint_is_a_valid_engine(blueprint: Blueprint, product: str, versions: str) -> None:
+    engine = replace(blueprint.engine, product=product, versions=versions)
+    (error,) = offer_refusals("h1", engine, (product,), host("ubuntu-22.04", "no-offer\tversion"))
+    (advice,) = re.findall(r"engine: \{[^}]*repository[^}]*\}", error.hint)
+    rest = "name: x\nmode: standalone\nhosts: [{name: a, address: 127.0.0.1, connect: '@local'}]\n"
+    assert loads(f"{rest}{advice}\n")[0].engine.repository.name == product
+
+
+def test_apk_is_asked_for_its_version_and_told_to_install_it(blueprint: Blueprint, tmp_path: Path) -> None:
+    """The lab has no apk. This one prints a search as apk-tools 3.0 does, and notes what it should add."""
+    apk = tmp_path / "apk"
+    apk.write_text(f'#!/bin/sh\ncase $1 in add) echo "$@" >{tmp_path}/added ;; *) echo redis-7.2.9-r0 ;; esac\n')
+    apk.chmod(0o755)
+
+    def run(script: str) -> list[str]:
+        environ = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+        words = ["sh", "-c", script, "sh", tmp_path]
+        return subprocess.run(words, env=environ, capture_output=True, text=True, timeout=60).stdout.splitlines()
+
+    def asked(wanted: Blueprint) -> HostState:
+        return with_offers(parse(["os\talpine\t\tAlpine"]), run(offers_script(wanted.engine, "alpine", ("redis",), 50)))
+
+    newer, anything = wanting(blueprint, "8.2"), wanting(blueprint, "any")
+    (error,) = offer_refusals("h1", newer.engine, ("redis",), asked(newer))
+    assert (error.code, "apk offers redis 7.2.9-r0" in error.message) == ("engine-not-offered", True)
+    install = changes(anything, asked(anything)).changes[0]
+    assert install.text == "install redis (Redis 7.2.9)"
+    run(batch_script([install], anything, "alpine", ":", lock_wait=5))
+    assert (tmp_path / "added").read_text().split()[-1] == "redis>=7.2.9-r0"
 
 
 def test_any_version_is_not_one_that_is_too_old(blueprint: Blueprint) -> None:

@@ -21,6 +21,7 @@ TABLES = {
         "tls.": schema.TlsSection,
         "exporter.": schema.ExporterSection,
         "haproxy.": schema.HaproxySection,
+        "firewall.": schema.FirewallSection,
         "paths.": schema.PathsSection,
     },
     "hosts[]": {"": schema.HostSection},

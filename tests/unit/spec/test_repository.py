@@ -22,7 +22,7 @@ from shardwright.spec.load import loads
 
 PIN = "AB" * 20
 OWN = {"url": "https://example.com/apt", "key": "https://example.com/key", "fingerprint": PIN}
-VALKEY = {"product": "valkey", "version": "8.1", "repository": {"name": "valkey", "fingerprint": PIN}}
+VALKEY = {"product": "valkey", "version": "8.1", "repository": "valkey"}
 
 
 def repository(directory: Path | None = None, **engine):
@@ -81,7 +81,6 @@ def test_a_fingerprint_may_be_written_as_gpg_prints_it() -> None:
         ({"repository": "https://example.com/apt"}, "field-missing"),
         ({"repository": {}}, "field-missing"),
         ({"repository": ["redis"]}, "wrong-type"),
-        (VALKEY | {"repository": "valkey"}, "field-missing"),
         (VALKEY | {"version": "any"}, "repository-needs-series"),
         (VALKEY | {"version": ">=8.0,<9"}, "repository-needs-series"),
         (VALKEY | {"product": "redis", "version": "8.0"}, "repository-conflict"),

@@ -16,7 +16,7 @@ class InstallPackages:
     """Install packages from the host's own repositories, preferably from `suite`.
 
     `versions` is a range; if it is empty, the range of the engine applies.
-    `planned` is the version that dnf has offered, and the module stream that it needs.
+    `planned` is the version that dnf or apk has offered, and the module stream that it needs.
     """
 
     packages: tuple[str, ...]

@@ -247,7 +247,7 @@ class _Writer:
     def _packages(self, number: int, install: InstallPackages) -> str:
         engine, versions = self.blueprint.engine, install.versions
         bounds = dpkg_bounds(versions) if versions else engine_bounds(engine)
-        source = install.planned if self.family == "redhat" else (install.suite or "",)
+        source = (install.suite or "",) if self.family == "debian" else install.planned
         words = (str(self.lock_wait), *source, bounds, versions or engine.versions, *install.packages)
         return self._call("step", number, f"packages_{self.family}", *words)
 

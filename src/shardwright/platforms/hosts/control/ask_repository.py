@@ -11,6 +11,7 @@ import shlex
 from dataclasses import dataclass, replace
 
 from shardwright.engines import VersionRange, engine_of
+from shardwright.engines.repositories import oldest_series
 from shardwright.errors import PlanError
 from shardwright.model.signing_keys import MAX_KEY_BYTES, SigningKeys
 from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
@@ -71,8 +72,8 @@ def _require_support(repository: Repository, state: HostState) -> None:
     if state.family not in ("debian", "redhat"):
         text = f"engine.repository works with apt and dnf, and {system} has neither"
         raise PlanError("repository-unsupported", text, hint="remove engine.repository, or use engine: bundled")
-    if repository.name == "redis" and state.os_id in ("amzn", "fedora"):
-        text = f"Redis has no repository for {system}"
+    if repository.name and oldest_series(repository.name, state.family, state.os_id) is None:
+        text = f"{engine_of(repository.name).title} has no repository for {system}"
         raise PlanError("repository-unsupported", text, hint="use Valkey's repository, or engine: bundled")
 
 

@@ -31,10 +31,14 @@ rpm_versions() { # <bounds> <argument of repoquery>...: all versions in `version
   versions='' fitting=''
   dnf_with -y repoquery --available --arch "$(uname -m),noarch" --queryformat 'rpm %{epoch}:%{version}-%{release}\n' "$@" || return
   versions=$(printf '%s\n' "$said" | awk '$1 == "rpm" { print $2 }' | sort -urV)
-  fitting=$(printf '%s\n' "$versions" | awk -v limits="$limits" '
+  fitting=$(printf '%s\n' "$versions" | within_bounds "$limits")
+}
+
+within_bounds() { # <bounds>: of the versions on stdin, those that fit
+  awk -v limits="$1" '
     function number(text, part) { split(text, part, "."); return part[1] * 1000000 + part[2] * 1000 + part[3] }
     BEGIN { bounded = split(limits, word, " ") > 2; low = number(word[2]); high = number(word[4]) }
-    NF { n = number(substr($1, index($1, ":") + 1)); if (n >= low && (!bounded || n < high)) print }')
+    NF { n = number(substr($1, index($1, ":") + 1)); if (n >= low && (!bounded || n < high)) print }'
 }
 
 version_locks() { grep -hsv '^#' /etc/dnf/plugins/versionlock.list /etc/dnf/versionlock.toml; }

@@ -4,7 +4,12 @@
 
 say() { (IFS='	' && printf '%s\n' "$*"); }
 
-offers_alpine() { say no-offer manager; }
+offers_alpine() { # <package>...: apk installs only the newest version
+  newest=$(apk --no-cache search -x "$1" | sed -n "s/^$1-\([0-9].*\)/\1/p" | head -n 1)
+  if [ -n "$(printf '%s\n' "$newest" | within_bounds "$SW_BOUNDS")" ]; then say coming "$newest" && return; fi
+  say no-offer version
+  [ -z "$newest" ] || say offer "$newest"
+}
 
 offers_debian() { # <package>...
   chosen=$(choose "$SW_SUITE" "$SW_BOUNDS" "$1")

@@ -120,10 +120,14 @@ explain_no_rpm() { # <package>
     "another engine.version in cluster.yml; or engine: bundled; see: dnf install $1"
 }
 
-packages_alpine() { # <seconds> <suite> <bounds> <range in words> <package>...
-  patience=$1
-  shift 4
-  said=$(apk add --no-progress --wait "$patience" "$@" 2>&1 </dev/null) || {
+packages_alpine() { # <seconds> <planned version> <no stream> <bounds> <range in words> <package>...
+  patience=$1 chosen=$2
+  shift 5
+  for name in "$@"; do
+    shift
+    set -- "$@" "$name${chosen:+>=$chosen}" # without a version, apk keeps an installed package as it is
+  done
+  said=$(apk add --update-cache --no-progress --wait "$patience" "$@" 2>&1 </dev/null) || {
     printf '%s\n' "$said" | tail -n 3 >&2
     return 1
   }

@@ -23,7 +23,9 @@ def module_refusals(who: str, blueprint: Blueprint, state: HostState) -> Iterato
             continue
         hint = "put the file there before the deploy, or correct its path under modules"
         if module.name in KNOWN and module.path.startswith(IN_PACKAGES):
-            hint = "use Redis's own packages of Redis 8: those of distributions lack it. Or install the file yourself"
+            hint = (
+                "only Redis's own packages have it:  engine: {product: redis, repository: redis}  Or install the file"
+            )
         yield PlanError("module-file-missing", f"{who}: there is no module {module.path}", hint=hint)
 
 

@@ -9,11 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.engines import Version, VersionRange, engine_of, identify_binary
+from shardwright.engines.repositories import oldest_series
 from shardwright.engines.systems import Release, releases_of
 from shardwright.errors import ObservationError, PlanError, SpecError
 from shardwright.platforms.hosts.blueprint.model import EngineInstall, PackageSource
 from shardwright.platforms.hosts.state.model import HostState
 
+_COMMANDS = {
+    "debian": ("apt", "apt-cache policy", "apt-get remove"),
+    "redhat": ("dnf", "dnf repoquery", "dnf remove"),
+    "alpine": ("apk", "apk policy", "apk del"),
+}
+"""By family: the package manager, and its commands that list the versions of a package and remove it."""
 SHOWN = 4
 """How many of the offered versions a message lists."""
 
@@ -51,7 +58,7 @@ def offer_refusals(who: str, engine: EngineInstall, packages: tuple[str, ...], s
     ]:
         yield from kept_back
     elif obstacle == "manager":
-        yield _no_manager(who, engine, packages, state)
+        yield _no_manager(who, engine, state)
     elif obstacle == "conflict":
         text = f"{who}: dnf can't install {_wanted(engine)}: {state.offers.error}"
         yield PlanError("dnf-failed", text, hint=f"see there: dnf install {packages[0]}; or engine: bundled")
@@ -69,7 +76,7 @@ def package_downgrades(
     except (ObservationError, SpecError):
         return
     if coming and product == engine.product and coming < installed and packages[0] in dict(state.packages):
-        remove = "apt-get remove" if state.family == "debian" else "dnf remove"
+        _, _, remove = _COMMANDS[state.family]
         yield PlanError(
             "downgrades",
             f"{who}: {packages[0]} {installed} is installed, wanted {_wanted(engine)}: {coming} may not read its files",
@@ -106,13 +113,12 @@ def _kept_back_by_dnf(
         yield PlanError("package-pinned", text, hint=f"dnf -y module reset {name}; then deploy")
 
 
-def _no_manager(who: str, engine: EngineInstall, packages: tuple[str, ...], state: HostState) -> PlanError:
+def _no_manager(who: str, engine: EngineInstall, state: HostState) -> PlanError:
     found = f"has {state.engine}" if state.engine else f"has no {engine.server}"
-    install = f"apk add {' '.join(packages)}" if state.family == "alpine" else "install dnf"
     return PlanError(
         "os-unsupported",
-        f"{who}: {state.os_name} {found}, wanted {_wanted(engine)}; it has neither apt nor dnf to ask for a version",
-        hint=f"engine: bundled needs no packages; or, on the host: {install}",
+        f"{who}: {state.os_name} {found}, wanted {_wanted(engine)}; it has no dnf to ask for a version",
+        hint="engine: bundled needs no packages; or install dnf on the host",
     )
 
 
@@ -130,11 +136,11 @@ def _not_offered(who: str, engine: EngineInstall, package: str, state: HostState
         return PlanError("suite-missing", f"{who}: no source of apt offers the suite {suite}{failure}", hint=hint)
     found = f"offers {package} {_offered(state)}" if state.offers.versions else f"has no package {package}"
     wanted = _wanted(engine) + (f" of the suite {suite}" if suite and manager == "apt" else "")
-    see = f"apt-cache policy {package}" if manager == "apt" else f"dnf repoquery {package}"
+    _, see, _ = _COMMANDS[state.family]
     return PlanError(
         "engine-not-offered",
         f"{who}: on {state.os_name or state.os_id}, {manager} {found}; wanted {wanted}{failure}",
-        hint=f"{'; or '.join(_ways(engine, state))}; see: {see}",
+        hint=f"{'; or '.join(_ways(engine, state))}; see: {see} {package}",
     )
 
 
@@ -144,12 +150,26 @@ def _ways(engine: EngineInstall, state: HostState) -> Iterator[str]:
     offered = [version for text in state.offers.versions if (version := _version(text))]
     if not offered:
         yield from (f"enable the repository with {_described(release)}" for release in _fitting(engine, state)[-1:])
+    if maker := _from_maker(engine, state):
+        yield f"engine: {maker}, for the makers' packages"
     if usable := [version for version in offered if engine_of(product).supports(version)]:
         newest = max(usable)
         yield f'engine: {{product: {product}, version: "{newest.major}.{newest.minor}"}}'
     others = [release for release in known if release.product != product and _is_supported(release)]
     yield from (f"engine: {release.product}, for {_described(release)}" for release in others[:1])
     yield "engine: bundled, which needs no repository"
+
+
+def _from_maker(engine: EngineInstall, state: HostState) -> str:
+    """The value of `engine` that asks the makers' repository for the wanted version; empty if that can't have it."""
+    product, wanted = engine.product, VersionRange.parse(engine.versions)
+    oldest = oldest_series(product, state.family, state.os_id)
+    fitting = [series for series in engine_of(product).series if oldest and series >= oldest and wanted.touches(series)]
+    if not fitting:
+        return ""
+    by_series = product == "valkey" and wanted.touches((wanted.low.major, wanted.low.minor + 1))
+    version = "{}.{}".format(*fitting[-1]) if by_series else engine.versions
+    return f'{{product: {product}, version: "{version}", repository: {product}}}'
 
 
 def _fitting(engine: EngineInstall, state: HostState) -> list[Release]:
@@ -181,7 +201,7 @@ def _offered(state: HostState) -> str:
 
 
 def _manager(state: HostState) -> str:
-    return "apt" if state.family == "debian" else "dnf"
+    return _COMMANDS[state.family][0]
 
 
 def _version(package_version: str) -> Version | None:
