@@ -54,7 +54,10 @@ def test_verify_finds_them_and_its_hint_brings_them_back(
             assert sum(client.get(key) is None for key in pairs) == 30
         printed = prints("shardwright verify .")
         assert "has 30 keys that no client can reach" in printed
-        holder.execute_command(*advised("keys-hidden", printed, "CLUSTER").split())
+        command = advised("keys-hidden", printed, "CLUSTER")  # Redis 8.8 does not tell the slot
+        owner = next(port for port, slots in made.primary_ports().items() if SLOT in slots)
+        blanks = {"SLOT": SLOT, "ID-OF-ITS-OWNER": made[made.ports.index(owner)].client().cluster("myid")}
+        holder.execute_command(*(blanks.get(word, word) for word in command.split()))
         assert "[keys-hidden]" not in succeeds("shardwright apply .")
         assert_kept(made, pairs)
 

@@ -126,7 +126,12 @@ def test_a_new_primary_restarts_with_all_keys(
             (server,) = (server for server in made.servers if server.port == ports[1])
             server.kill()
             server.start()
-            restore(site)
+            if "redis-8.8" in str(binary):  # it hides the slots of these keys
+                with pytest.raises(ShardwrightError, match="resets-nonempty-node"):
+                    restore(site)
+                restore(site, "resets-nonempty-node")
+            else:
+                restore(site)
         with site.clients() as clients:
             assert clients.mget_nonatomic([*KEYS]) == [value.encode() for value in KEYS.values()]
             assert (clients.dbsize(target_nodes="primaries"), seen["wrong"]) == (keys, 0)
@@ -166,8 +171,11 @@ def test_a_slot_that_was_leaving_the_lost_shard_is_restored_too(tmp_path: Path) 
             assert clients.mget("{c}stayed", "{c}moved") == [b"1", b"2"]
 
 
-def test_a_deploy_does_not_serve_what_a_failed_restore_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
+@releases("valkey-9.1", long=("redis-8.8",))
+def test_a_deploy_does_not_serve_what_a_failed_restore_left(
+    tmp_path: Path, binary: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with lab(tmp_path, 3, replicas=0, password=PASSWORD, binary=binary) as made:
         site = saved(Site(made, tmp_path, "lost", replicas=0))
         (port,) = lose(site, 8_000)
         write = HiddenKeyWriter.write

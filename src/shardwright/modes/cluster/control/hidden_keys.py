@@ -24,7 +24,6 @@ from shardwright.ports import Transport
 
 TIMEOUT = 30.0
 """Seconds for one exchange."""
-UNLOCATED = "but does not say in which slots"
 
 
 def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
@@ -48,7 +47,7 @@ def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
         elif held := {slot: keys for slot, keys in counts.items() if keys}:
             yield from _by_owner(seat, held, state)
         elif outside and closed == ALL_SLOTS:  # Redis 8.8 reports 0 for slots that it does not own
-            yield _uncounted(seat, f"it has {count(outside, 'key')} there, {UNLOCATED}")
+            yield _unlocated(seat, outside)
 
 
 def refuse_restart_with_hidden_keys(state: ClusterState, transport: Transport) -> None:
@@ -58,7 +57,7 @@ def refuse_restart_with_hidden_keys(state: ClusterState, transport: Transport) -
         PlanError: ``restart-deletes-keys``.
     """
     for finding in hidden_keys(state, transport):
-        if finding.severity is Severity.ERROR or finding.message.endswith(UNLOCATED):
+        if finding.severity is Severity.ERROR:
             raise PlanError("restart-deletes-keys", f"no server is restarted: {finding.message}", hint=finding.hint)
 
 
@@ -96,6 +95,15 @@ def _by_owner(holder: Seat, counts: Mapping[int, int], state: ClusterState) -> I
             others = "and the same for each of the other slots; " if len(slots) > 1 else ""
             hint = f"a restart can delete them; to keep them, run on {holder}: {mark}  {others}then deploy again"
             yield Finding("keys-hidden", Severity.ERROR, str(holder), message, hint)
+
+
+def _unlocated(holder: Seat, keys: int) -> Finding:
+    message = f"{holder} has {count(keys, 'key')} that no client can reach, and does not say in which slots"
+    hint = (
+        f"a restart deletes them; to keep them, run on {holder} for each slot of the last move: "
+        "CLUSTER SETSLOT SLOT IMPORTING ID-OF-ITS-OWNER  then deploy again. See  shardwright explain keys-hidden"
+    )
+    return Finding("keys-hidden", Severity.ERROR, str(holder), message, hint)
 
 
 def _uncounted(seat: Seat, why: str) -> Finding:

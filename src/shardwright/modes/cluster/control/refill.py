@@ -186,8 +186,12 @@ def _new_shards(topology: Topology, state: ClusterState) -> tuple[ShardState, ..
 
 
 def _other_keys(seats: Sequence[Seat], state: ClusterState, context: RunContext) -> Iterator[Hazard]:
-    """A hazard for each server with keys, unless an interrupted run has joined it and written them."""
-    loads = {seat: state.nodes[seat].view.load for seat in seats if state.nodes[seat].view.keys}
+    """A hazard for each server with keys, unless an interrupted run has joined it and written them.
+
+    Redis 8.8 counts no keys in slots that it does not own. There, only the mark of a running restore shows whose they are.
+    """
+    views = {seat: state.nodes[seat].view for seat in seats}
+    loads = {seat: view.load for seat, view in views.items() if view.keys and not is_restoring(view)}
     counted = count_keys(dict.fromkeys(loads, state.uncovered), loads, context.transport, TIMEOUT)
     later = observe(context.transport, loads, ["dir"]).views  # keys may expire meanwhile
     for seat, load in loads.items():
