@@ -83,9 +83,9 @@ def same(directive: Directive, wanted: str, found: str) -> bool:
 
 
 def same_unknown(wanted: str, found: str) -> bool:
-    """Like `same`, for a directive that no table has. Servers show sizes in bytes, and words in lower case."""
+    """Like `same`, for a directive that no table has, such as a module's. Servers may change units and case."""
     size = bytes_of(wanted)
-    return found in (wanted, wanted.lower()) or (size is not None and found == str(size))
+    return found.lower() == wanted.lower() or (size is not None and found == str(size))
 
 
 def _bool_hint(value: str) -> str:

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from shardwright.engines import engine_of, same, table
+from shardwright.engines import engine_of, same
 from shardwright.engines import is_live as engine_is_live
-from shardwright.engines.values import bytes_of
 from shardwright.engines.version import Version
 from shardwright.errors import SpecError
 
@@ -31,9 +30,6 @@ def _holds(name: str, value: str, found: Mapping[str, str], product: str, versio
     if seen is None:
         return False
     try:
-        engine, release = engine_of(product), Version.parse(version)
-        if table(engine.product, release).get(name) is None:  # a module's setting: a word, or a size
-            return value.lower() == seen.lower() or str(bytes_of(value)) == seen
-        return same(engine, release, name, value, seen)
+        return same(engine_of(product), Version.parse(version), name, value, seen)
     except SpecError:
         return value == seen
