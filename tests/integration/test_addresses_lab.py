@@ -201,8 +201,8 @@ class Sentinels(Project):
             "users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}\n"
         )
 
-    def plays(self):
-        return self.types(BIN / "ansible-playbook", "-i", "hosts.ini", SITE, "-e", "shardwright_hosts=cache")
+    def plays(self, *words):
+        return self.types(BIN / "ansible-playbook", "-i", "hosts.ini", SITE, "-e", "shardwright_hosts=cache", *words)
 
     def translates_itself(self, name):
         """Type the rule of the documentation."""
@@ -271,8 +271,8 @@ def test_sentinels_behind_nat_from_an_ansible_inventory(lab, tmp_path):
         project.hosts[moving].exec(["systemctl", "stop", SERVER, SENTINEL])
         project.moves(moving)
         project.routers[moving].hairpin()
-        refused = project.plays()
-        assert "address-resolves-differently" in refused.out, refused
+        for refused in (project.plays(), project.plays("--tags", "host")):
+            assert "address-resolves-differently" in refused.out, refused
         project.succeeds("deploy", "--allow", "changes-address,forgets-host,disconnects-clients")
         assert project.replicas() == {project.address(name) for name in project.hosts if name != project.primary()}
         wait_for(project.all_route, limit=LIMIT)

@@ -122,6 +122,23 @@ def deployment(tmp_path: Path) -> Iterator[Deployment]:
         yield Deployment(local)
 
 
+def test_a_server_starts_by_itself_after_a_postponed_removal_of_its_module(deployment: Deployment) -> None:
+    deployment.shape(1, "mode: standalone")
+    deployment.deploy(deployment.tally)
+    (server,) = deployment.servers
+    with server.client() as third:
+        third.select(3)
+        third.execute_command("TALLY.ADD", "gone")
+        assert "SELECT 3" in deployment.refuses("module-in-use")
+        third.delete("gone")
+        third.select(0)
+    server.set("plain", "kept")
+    deployment.deploy(options=("--data", "restart=no"))
+    deployment.local.end()
+    deployment.deploy()
+    assert (deployment.all_have(), deployment.send("GET", "plain")) == (True, "kept")
+
+
 def test_keys_of_a_module_survive_growth_and_a_restore(deployment: Deployment) -> None:
     tally = {"path": deployment.tally, "arguments": [100], "settings": {"tally.step": 5}}
     deployment.deploy(tally)

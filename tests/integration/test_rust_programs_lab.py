@@ -49,7 +49,7 @@ def traced_syncs(host: LabHost, trace: Path) -> Iterator[None]:
         try:
             for pid in parents:
                 status = Path(f"/proc/{pid}/status")
-                wait_for(lambda status=status: f"TracerPid:\t{strace.pid}\n" in status.read_text(), 60, "strace")
+                wait_for(lambda status=status: f"TracerPid:\t{strace.pid}\n" in status.read_text(), "strace", limit=60)
             yield
         finally:
             strace.terminate()

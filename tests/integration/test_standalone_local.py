@@ -15,6 +15,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.kit.environments import CANARY, NEXT, Result
+from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed
 from tests.kit.metrics import EXPORTER, scrape
 from tests.kit.waiting import wait_for
@@ -113,8 +114,7 @@ def test_it_grows_under_a_writer_and_the_replica_takes_over(local: Local) -> Non
     assert at(second).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
 
 
-@pytest.mark.long
-def test_two_servers_restart_in_turn_and_go_back_to_one_as_the_page_says(local: Local) -> None:
+def test_two_servers_restart_in_turn_go_back_to_one_and_grow_again_with_its_data(local: Local) -> None:
     first, second = local.ports[:2]
     write(local, SENTINELS, servers=2)
     assert (done := local.shardwright("deploy", ".")).code == 0, done
@@ -124,12 +124,27 @@ def test_two_servers_restart_in_turn_and_go_back_to_one_as_the_page_says(local: 
     assert at(second).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
     at(second).set("greeting", "hello")
     assert (done := local.shardwright("verify", ".")).code == 0, done
+    write(local, "mode: standalone")
+    assert says(done := local.shardwright("verify", "."), 1, "[not-alone]"), done
+    assert "REPLICAOF NO ONE" not in done.out + done.err
+    write(local, SENTINELS, servers=2)
     assert (done := local.shardwright("remove", ".", "--data", "allow=stops-servers")).code == 0, done
 
     write(local, "mode: standalone")
     assert says(done := local.shardwright("deploy", "."), 4, "discards-writes"), done
     assert says(done := local.shardwright("deploy", ".", "--allow", "discards-writes"), 0, ALONE), done
     assert (at(first).get("greeting"), at(first).set("again", 1)) == ("hello", True)
+
+    write(local, SENTINELS, servers=2)
+    for verb in ("plan", "deploy"):
+        refused = local.shardwright(verb, ".")
+        assert says(refused, 4, "[sentinels-stale]"), refused
+    assert len(local.servers()) == 1
+    subprocess.run(advised("sentinels-stale", refused.err, "rm").split(), check=True)
+    assert says(unclear := local.shardwright("deploy", "."), 4, "--primary"), unclear
+    keep = ("--primary", f"here:{first}", "--allow", "discards-writes")
+    assert says(kept := local.shardwright("apply", ".", *keep), 0, "proved: 1 primary, 1 replica"), kept
+    assert at(first).get("again") == at(second).get("again") == "1"
 
 
 @pytest.mark.long

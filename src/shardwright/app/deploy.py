@@ -14,6 +14,7 @@ from shardwright.app.session import Session, Stage
 from shardwright.errors import PlanError
 from shardwright.model.seat import Seat
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.module_data import drop_module_commands
 from shardwright.spec.model import Mode
 
 LOSES_SHARD = "loses-shard"
@@ -74,8 +75,9 @@ def admit(session: Session, running: tuple[Seat, ...]) -> None:
         session.admitting = rotation.done
         if context.certificates is not None:
             context.certificates.refuse_lockout(running)
-        session.mode.refuse_harmful_settings(context, running)
+        losing_modules = session.mode.refuse_harmful_settings(context, running)
         rotation.admit(running, session.progress)
+        drop_module_commands(losing_modules, context)
         if context.tls is not None:
             context.tls.forecast(running)  # refuses settings that the servers do not know
 

@@ -54,7 +54,7 @@ def for_pods(text: str) -> str:
 def for_apply(text: str) -> str:
     """For `shardwright apply`, which restarts servers only with `--restart`."""
     text = _ALLOW.sub(lambda found: " ".join(f"--allow {name}" for name in found[1].split(",")), text)
-    return text.replace("--data restart=no", "no --restart")
+    return text.replace("--data restart=no", "--no-restart")
 
 
 def for_ansible(text: str) -> str:

@@ -36,3 +36,8 @@ def size(count_bytes: int | None) -> str:
             break
         value /= 1024
     return f"{count_bytes} B" if unit == "B" else f"{value:.1f} {unit}"
+
+
+def key_text(key: bytes) -> str:
+    """The key's name for a message."""
+    return repr(key[:100].decode("utf-8", "backslashreplace"))

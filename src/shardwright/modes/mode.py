@@ -139,10 +139,11 @@ class Mode(Protocol):
     def vanished(self, transport: Transport) -> Sequence[Vanished]:
         """The members that the running servers know, and that the spec's inventory no longer has."""
 
-    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:
+    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> Sequence[Seat]:
         """Reject changed settings that would harm the data or the clients of `running` servers.
 
-        Call this before writing files.
+        Call this before writing files. Returns the servers that must first rewrite their append-only files, because
+        they could not read these without a module that they lose.
 
         Raises:
             PlanError: ``hazard-not-allowed``.

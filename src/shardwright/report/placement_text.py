@@ -108,6 +108,8 @@ def _row(placed: PlacedServer) -> tuple[str, ...]:
 def servers_awaited(placement: Placement) -> str:
     """The text in place of a plan while no server runs."""
     servers, shards = _size(placement)
+    if len(placement.servers) == 1:
+        return f"the deploy starts {servers}\n"
     return f"the deploy starts {servers} and forms the cluster: {shards}\n"
 
 

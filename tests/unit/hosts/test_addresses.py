@@ -26,11 +26,10 @@ def test_an_edited_file_is_no_change_of_address(environment, blueprint, running)
     assert codes(environment, replace(blueprint, announce="192.0.2.1"), announcing) == [], "its guard was deleted"
 
 
-def test_one_host_that_remembers_another_address_is_enough(environment, bare):
+def test_one_host_that_remembers_another_address_is_enough(environment):
     first, *others = environment.spec.hosts
     spec = replace(environment.spec, hosts=(replace(first, dns_names=(("one.test", "10.213.0.11"),)), *others))
-    same = replace(bare, dns_names=(("one.test", "10.213.0.11"), ("gone.test", "10.213.0.7")))
-    other = replace(bare, dns_names=(("one.test", "10.213.0.9"),))
-    assert moved_names(spec, [bare, same]) is None
-    error = moved_names(spec, [bare, same, other, other])
+    same, other = [("one.test", "10.213.0.11"), ("gone.test", "10.213.0.7")], ("one.test", "10.213.0.9")
+    assert moved_names(spec, same) is None
+    error = moved_names(spec, [*same, other, other])
     assert error.message == "one.test (host h1) resolves to 10.213.0.11, and was 10.213.0.9 at the last deploy"

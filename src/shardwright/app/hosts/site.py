@@ -50,6 +50,7 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import moved_names, preflight
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
+from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
 from shardwright.ports import Fault
 from shardwright.spec.model import HostSpec
@@ -157,6 +158,7 @@ class HostSite:
         """See `Site.inspect`. If anything is to be changed, the hosts' warnings come before that."""
         with self._same_names(session):
             self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
+        self._refuse_stale_sentinels()
         if check_passwords.config_changes(self.inspections):
             running = check_passwords.running_seats(self.included, session.environment.servers)
             check_passwords.require_contact(running, session.transport)
@@ -168,7 +170,13 @@ class HostSite:
     def forecast(self, session: Session) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
         with self._same_names(session):
-            return tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
+            places = tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
+        self._refuse_stale_sentinels()
+        return places
+
+    def _refuse_stale_sentinels(self) -> None:
+        if error := stale_sentinels(saved_roles(*host.blueprint_and_state) for host in self.included if host.state):
+            raise error
 
     @contextmanager
     def _same_names(self, session: Session) -> Iterator[None]:
@@ -181,8 +189,8 @@ class HostSite:
         self._refuse_moved_names(session)
 
     def _refuse_moved_names(self, session: Session) -> None:
-        states = (host.state for host in self.included if host.state is not None)
-        error = moved_names.moved_names(self.access.spec, states)
+        remembered = (pair for host in self.included if host.state for pair in host.state.dns_names)
+        error = moved_names.moved_names(self.access.spec, remembered)
         if error is not None and moved_names.CONSENT not in session.request.allow:
             raise error from None
 
@@ -267,7 +275,11 @@ class HostSite:
         """See `Site.data`."""
         seen = [host.blueprint_and_state for host in self.included]
         full = [instance for blueprint, state in seen for instance in instances_with_data(blueprint, state)]
-        found = f"{count(len(full), 'server')} run or have data, such as {full[0].name}" if full else ""
+        found = (
+            f"{count(len(full), 'server runs or has', 'servers run or have')} data, such as {full[0].name}"
+            if full
+            else ""
+        )
         return found, any(state.restoring for _, state in seen)
 
     def resources(self) -> dict[str, HostResources]:

@@ -206,4 +206,5 @@ def module_fault(what: str, log: Sequence[str]) -> ApplyError:
 
 def _refused(file: Path, said: str) -> ApplyError:
     text = f"{file}: the engine on this machine can't read this snapshot; it says: {said}"
-    return ApplyError("snapshot-refused", text, hint="shardwright explain snapshot-refused")
+    hint = "for Redis 7.4 or newer, name its server on this machine with --server. See  shardwright explain snapshot-refused"
+    return ApplyError("snapshot-refused", text, hint=hint)

@@ -83,6 +83,7 @@ def admit(cluster: PlayCluster, *, hosts: HostResults, allow: Sequence[str] = ()
 
     The arguments are those of `form`.
     """
+    host_results.refuse_across_hosts(cluster.environment.spec, hosts, allow)
     if cluster.play.check or not host_results.configs_change(hosts):
         return {"changed": False, "steps": []}
     with _session(cluster, hosts, Request(Command.DEPLOY, allow=tuple(allow))) as session:

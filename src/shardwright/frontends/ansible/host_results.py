@@ -5,7 +5,7 @@ Ansible passes on only plain mappings, in which seats and start states are text.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from shardwright.model.process import beside
@@ -13,6 +13,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.start_state import StartState
 from shardwright.platforms.hosts.state.host_findings import HostSummary
+from shardwright.platforms.hosts.state.moved_names import CONSENT, moved_names
+from shardwright.platforms.hosts.state.stale_sentinels import stale_sentinels
 from shardwright.spec.model import ClusterSpec
 
 HostResults = Mapping[str, Sequence[Mapping[str, Any]]]
@@ -75,6 +77,20 @@ def inspected_hosts(results: HostResults) -> list[str]:
 def unproved_hosts(results: HostResults) -> list[str]:
     """The hosts whose firewall rules this play changes, or that were never proved."""
     return [name for name, result in _each(results) if result.get("unproved")]
+
+
+def refuse_across_hosts(spec: ClusterSpec, results: HostResults, allowed: Collection[str]) -> None:
+    """Reject what no single host can know.
+
+    Raises:
+        PlanError: ``address-resolves-differently``, ``sentinels-stale``.
+    """
+    looks = [result for _, result in _each(results) if "saved_roles" in result]
+    moved = moved_names(spec, ((name, address) for look in looks for name, address in look["dns_names"]))
+    if moved and CONSENT not in allowed:
+        raise moved
+    if stale := stale_sentinels(look["saved_roles"] for look in looks):
+        raise stale
 
 
 def _each(results: HostResults) -> Iterator[tuple[str, Mapping[str, Any]]]:

@@ -32,6 +32,7 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
+from shardwright.platforms.hosts.state.stale_sentinels import saved_roles
 from shardwright.spec.model import HostSpec
 
 STAGES: Mapping[str, Stage] = {stage.name.lower(): stage for stage in Stage}
@@ -130,6 +131,8 @@ def look(
         "rewritten": [i.name for i in check_passwords.servers_with_new_config(blueprint, state)],
         "deferred": list(found.deferred),
         "unused": [change.text for change in unused_certificates(blueprint, state)],
+        "dns_names": [list(pair) for pair in state.dns_names],
+        "saved_roles": dict(saved_roles(blueprint, state)),
         "unproved": needs_proof(blueprint, state),
         "unclosed": needs_closing(blueprint, state),
         "clock": list(task.inspection.clock),

@@ -104,11 +104,11 @@ class ClusterMode:
 
         return [*vanished_nodes(self.topology, read_state(self.topology, transport)).values()]
 
-    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:
+    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> Sequence[Seat]:
         """See `Mode.refuse_harmful_settings`."""
         from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
 
-        refuse_harmful_settings(self._reached(context), running, context)
+        return refuse_harmful_settings(self._reached(context), running, context)
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None

@@ -96,9 +96,9 @@ class SentinelMode:
         """See `Mode.vanished`."""
         return vanished_servers(self.topology, observe(self.topology, transport))
 
-    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> None:  # noqa: ARG002 - it asks all
+    def refuse_harmful_settings(self, context: RunContext, running: Iterable[Seat]) -> Sequence[Seat]:  # noqa: ARG002 - it asks all
         """See `Mode.refuse_harmful_settings`."""
-        run.refuse_harmful_settings(self._reached(context), context)
+        return run.refuse_harmful_settings(self._reached(context), context)
 
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None

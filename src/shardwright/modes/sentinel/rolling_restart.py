@@ -36,7 +36,7 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     for seat in todo:
         require_upgrade_path(topology, seat, state.servers[seat])
     if todo and topology.standalone:
-        return (_restart(topology, primary, state),), tuple(restart_hazards(primary, state))
+        return (_restart(topology, primary, state),), tuple(restart_hazards(topology, primary, state))
     if todo and state.servers[primary].keys:
         require_sync_memory(primary, state.servers[primary].memory, state.memory.get(primary, 0))
     first: tuple[Phase, ...] = ()

@@ -9,8 +9,11 @@ from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.state import ServerView, State
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.modules import removed_modules
+
+_BACK = "put mode: sentinel back. For the way to one server, see  shardwright explain standalone"
 
 
 def refuse_watched(state: State) -> None:
@@ -20,17 +23,15 @@ def refuse_watched(state: State) -> None:
         PlanError: ``not-alone``.
     """
     for seat, view in state.servers.items() if state.standalone else ():
-        if view.watchers:
-            found = f"is watched by {count(view.watchers, 'Sentinel')}"
-        elif view.primary is not None and view.primary_link_up:
-            found = f"is a replica of {state.called(view.primary)}"
-        else:
-            continue
-        raise PlanError(
-            "not-alone",
-            f"{seat} {found}, and cluster.yml has mode: standalone",
-            hint="put mode: sentinel back. For the way to one server, see  shardwright explain standalone",
-        )
+        if found := _company(view, state):
+            raise PlanError("not-alone", f"{seat} {found}, and cluster.yml has mode: standalone", hint=_BACK)
+
+
+def _company(view: ServerView, state: State) -> str:
+    """How the server belongs to a larger deployment, in words; empty if it does not."""
+    if view.watchers:
+        return f"is watched by {count(view.watchers, 'Sentinel')}"
+    return f"is a replica of {state.called(view.primary)}" if view.primary and view.primary_link_up else ""
 
 
 def promotion_hazards(state: State) -> Iterator[Hazard]:
@@ -44,9 +45,11 @@ def promotion_hazards(state: State) -> Iterator[Hazard]:
             yield Hazard("discards-writes", seat.name, text)
 
 
-def restart_hazards(server: Seat, state: State) -> Iterator[Hazard]:
+def restart_hazards(topology: Topology, server: Seat, state: State) -> Iterator[Hazard]:
     """The hazards of restarting the only server."""
     view, keys = state.servers[server], count(state.servers[server].keys, "key")
+    if removed_modules(topology.modules, view.modules):
+        keys += "; if a removed module wrote into every snapshot, it stays down until you list the module again"
     yield Hazard(
         "restarts-without-replica",
         server.name,
@@ -54,19 +57,19 @@ def restart_hazards(server: Seat, state: State) -> Iterator[Hazard]:
         "(to leave it as it runs: --data restart=no)",
     )
     if view.keys and not view.aof_enabled and not view.settings.get("save", "unknown"):
-        text = f"{server} keeps nothing on disk and has no replica: a restart deletes its {keys}"
+        text = f"{server} keeps nothing on disk and has no replica: a restart deletes its {count(view.keys, 'key')}"
         yield Hazard("restart-loses-keys", server.name, text)
 
 
 def standalone_findings(topology: Topology, state: State) -> Iterator[Finding]:
     """The server must be a primary that no Sentinel watches. Always says that nothing replaces it."""
     for seat, view in state.servers.items():
-        if view.primary is not None:
+        if found := _company(view, state):
+            text = f"{seat} {found}, and cluster.yml has mode: standalone"
+            yield Finding("not-alone", Severity.ERROR, seat.name, text, _BACK)
+        elif view.primary is not None:
             text = f"{seat} says that it is a replica of {state.called(view.primary)}, wanted a primary"
             yield Finding("role-differs", Severity.ERROR, seat.name, text, "to keep its data: REPLICAOF NO ONE")
-        elif view.watchers:
-            text = f"{seat} is watched by {count(view.watchers, 'Sentinel')}, and cluster.yml has mode: standalone"
-            yield Finding("not-alone", Severity.ERROR, seat.name, text, "write mode: sentinel, or stop them")
         else:
             yield Finding("roles-confirmed", Severity.OK, seat.name, f"{seat} says that it is a primary")
     text = f"there is no failover: while {topology.nodes[0]} is down, clients get errors; its disk has the only copy"

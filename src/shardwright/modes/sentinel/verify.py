@@ -156,7 +156,8 @@ def _roles(topology: Topology, state: State) -> Iterator[Finding]:
             text = f"{seat} has no link to its primary {named}, or no whole copy yet"
             yield Finding("replica-link-down", Severity.ERROR, str(seat), text, "look at its log")
     if not lost and len(state.servers) == len(topology.nodes):
-        text = f"{named} says that it is the primary, and {count(len(topology.nodes) - 1, 'replica')} copy it"
+        replicas = count(len(topology.nodes) - 1, "replica copies", "replicas copy")
+        text = f"{named} says that it is the primary, and {replicas} it"
         yield Finding("roles-confirmed", Severity.OK, str(named), text)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
+from shardwright.model.wording import count
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.modules import missing_modules, module_differences
@@ -27,7 +28,7 @@ def module_findings(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> I
         yield Finding("modules-unread", Severity.ERROR, wanted.name, f"MODULE LIST is refused by {unread}", hint)
     elif not findings and all(seat in lists for seat in wanted.nodes):
         names = ", ".join(f"{module.name} {module.version}" for module in lists[wanted.nodes[0]])
-        yield Finding("modules-wanted", Severity.OK, wanted.name, f"{len(lists)} servers, all with {names}")
+        yield Finding("modules-wanted", Severity.OK, wanted.name, f"{count(len(lists), 'server')}, all with {names}")
 
 
 def _differences(wanted: Wanted, lists: Mapping[Seat, tuple[ModuleState, ...]]) -> Iterator[Finding]:

@@ -9,10 +9,12 @@ from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import SpecError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.wording import count
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.module_findings import module_findings
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.limits import MAXCLIENTS, disk_hint
+from shardwright.server.modules import missing_modules
 from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
 
@@ -35,15 +37,12 @@ def running(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[
     if any(seat not in servers for seat in wanted.nodes):
         return
     if not versions:
-        yield Finding("versions-wanted", Severity.OK, wanted.name, f"{len(servers)} servers, all {', '.join(found)}")
-    if not settings:
-        count = len(wanted.live) + len(wanted.settings)
         yield Finding(
-            "settings-wanted",
-            Severity.OK,
-            wanted.name,
-            f"{count} settings are as wanted on {len(servers)} nodes",
+            "versions-wanted", Severity.OK, wanted.name, f"{count(len(servers), 'server')}, all {', '.join(found)}"
         )
+    if not settings:
+        text = f"{len(wanted.live) + len(wanted.settings)} settings are as wanted on {count(len(servers), 'node')}"
+        yield Finding("settings-wanted", Severity.OK, wanted.name, text)
 
 
 def failing_disks(servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
@@ -93,12 +92,15 @@ def _advised(product: str, text: str) -> Iterator[Finding]:
         yield Finding("version-insecure", Severity.WARNING, f"{product} {text}", message, hint)
 
 
-def _settings(wanted: Wanted, seat: Seat, server: ServerFacts) -> Iterator[Finding]:
+def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
+    absent = missing_modules(wanted.modules, server.modules or ())
     settings = {**dict(wanted.settings), **dict(wanted.live)}
     for name, value in differing_settings(settings, server.settings, server.product, server.version).items():
         found = server.settings.get(name)
         if name == MAXCLIENTS and found is not None and found.isdigit() and value.isdigit() and int(found) < int(value):
             continue  # `disks` reports this, with its cause
+        if found is None and any(name in dict(module.settings) for module in absent):
+            continue  # `module_findings` reports this
         subject = str(seat)
         if found is None:
             message = f"{subject} does not report the setting {name}, wanted {value}"

@@ -14,7 +14,7 @@ from shardwright.model.servers import Servers
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
 from shardwright.server.modules import load_lines
-from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model import ClusterSpec, Mode
 
 STOP_SECONDS = 900.0
 """Time limit to stop a server. Its last snapshot takes minutes if it has much data."""
@@ -57,6 +57,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "node": home.seat,
         "cluster": spec.name,
         "slots": spec.mode.sharded,
+        "standalone": spec.mode is Mode.STANDALONE,
         "address": home.address,
         "tls": tls_values(spec, home),
         "announce": home.announce or own_address,

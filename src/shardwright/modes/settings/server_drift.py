@@ -12,6 +12,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
+from shardwright.model.wording import count
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.restart_needs import reasons_by_host
 from shardwright.modes.settings.wanted import Wanted
@@ -81,7 +82,8 @@ def drift_findings(
     looked = [t for t in _ORDER if t not in hosts.unseen] if hosts else [Truth.CLUSTER, Truth.SERVER]
     clean = [truth for truth in looked if all(d.truth is not truth for d in rows)]
     findings += [
-        Finding("no-drift", Severity.OK, truth.value, f"as declared, on {len(topology.nodes)} nodes") for truth in clean
+        Finding("no-drift", Severity.OK, truth.value, f"as declared, on {count(len(topology.nodes), 'node')}")
+        for truth in clean
     ]
     return tuple(findings)
 

@@ -17,13 +17,14 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.module_data import refuse_module_removal
+from shardwright.modes.settings.restart_needs import needs_rewrite
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
 
-def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context: RunContext) -> None:
+def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context: RunContext) -> list[Seat]:
     """Reject settings that would harm data or clients, unless the user allowed that hazard.
 
-    Skips servers that do not answer.
+    Skips servers that do not answer. For the result, see `Mode.refuse_harmful_settings`.
 
     Args:
         topology: the wanted topology.
@@ -45,3 +46,4 @@ def refuse_harmful_settings(topology: Topology, running: Iterable[Seat], context
     serving = {seat: view for seat, view in state.views.items() if not is_restoring(view)}
     hazards = (*vanished_hazards(topology, state), *ports, *setting_hazards(with_defaults, serving, state.data_of))
     require_consent(Plan((), hazards, ""), context.allowed)
+    return [seat for seat, view in state.views.items() if needs_rewrite(topology, view)]

@@ -18,6 +18,7 @@ from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot
 from shardwright.model.wire import Silence
+from shardwright.model.wording import key_text
 from shardwright.modes.cluster.control.databases import DatabaseTransport
 from shardwright.modes.cluster.control.migrate import Failure
 from shardwright.modes.cluster.control.migrate_errors import (
@@ -25,7 +26,6 @@ from shardwright.modes.cluster.control.migrate_errors import (
     MIGRATE_MS,
     is_key_error,
     key_exists,
-    key_text,
     retry_timeout,
     same_value,
     too_slow,

@@ -28,6 +28,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
+from shardwright.model.wording import key_text
 from shardwright.modes.cluster.control.atomic_migration import migrate_atomically
 from shardwright.modes.cluster.control.batch_size import ASK_TIME, BatchSize
 from shardwright.modes.cluster.control.databases import in_database, without_select
@@ -37,7 +38,6 @@ from shardwright.modes.cluster.control.migrate_errors import (
     MIGRATE_MS,
     is_key_error,
     key_exists,
-    key_text,
     retry_timeout,
     same_value,
     too_slow,

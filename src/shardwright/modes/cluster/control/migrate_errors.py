@@ -7,6 +7,7 @@ fails. If the values are equal, the key can safely be sent again with REPLACE. I
 from __future__ import annotations
 
 from shardwright.model.wire import Command, Reply
+from shardwright.model.wording import key_text
 from shardwright.server.error_replies import RefusalReason, reason_of
 
 MIGRATE_MS = 5_000
@@ -42,11 +43,6 @@ def retry_timeout(reply: Reply) -> int:
 def same_value(one: Reply, other: Reply) -> bool:
     """Whether two DUMPs have the same value. Ignores their last ten bytes, which are a version and a checksum."""
     return isinstance(one, bytes) and isinstance(other, bytes) and len(one) > 10 and one[:-10] == other[:-10]
-
-
-def key_text(key: bytes) -> str:
-    """The key's name for a message."""
-    return repr(key[:100].decode("utf-8", "backslashreplace"))
 
 
 def too_slow(key: bytes, limit: int, why: str) -> str:

@@ -13,7 +13,7 @@ from shardwright.errors import PlanError
 from shardwright.model.plan import Hazard, Plan
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
-from shardwright.model.wording import count
+from shardwright.model.wording import count, key_text
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.settings.control.module_data import find_key, read_indexes
@@ -30,7 +30,9 @@ def index_hazards(made: Plan, state: ClusterState, transport: Transport) -> Iter
     moves = [(step.node, step.target) for step in made.steps if isinstance(step, MigrateSlots)]
     sources = {source: state.nodes[source].view for source, _ in moves}
     if key := find_key(_having(OLD_SEARCH, sources), {OLD_INDEX}, transport, only=True):
-        text = f"no slot is moved: {key.seat} has the index {key.name[:100]!r} of RediSearch 1, which a move would tear"
+        text = (
+            f"no slot is moved: {key.seat} has the index {key_text(key.name)} of RediSearch 1, which a move would tear"
+        )
         hint = "drop the index (FT.DROP), deploy, and build it again; or keep the shards as they are"
         raise PlanError("index-not-movable", text, hint=hint)
     if not _having(SEARCH, sources):

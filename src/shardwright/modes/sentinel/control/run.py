@@ -35,7 +35,7 @@ from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.sentinel.verify import verify
 from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.modes.settings.control.monitor_clients import monitor_findings
-from shardwright.modes.settings.restart_needs import outdated_findings
+from shardwright.modes.settings.restart_needs import needs_rewrite, outdated_findings
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,10 +98,10 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     return PlanPreview(made, price(made, topology, state), facts)
 
 
-def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
+def refuse_harmful_settings(topology: Topology, context: RunContext) -> list[Seat]:
     """Reject settings that would harm data or clients, unless the user allowed that, and another name of the primary.
 
-    Call this before writing the files.
+    Call this before writing the files. For the result, see `Mode.refuse_harmful_settings`.
 
     Raises:
         ObservationError: ``password-refused``.
@@ -117,6 +117,7 @@ def refuse_harmful_settings(topology: Topology, context: RunContext) -> None:
     state = with_clients(topology, state, context.transport)
     hazards = changed_setting_hazards(topology, state)
     require_consent(Plan((), (*vanished, *logins.hazards, *hazards), ""), context.allowed)
+    return [seat for seat, view in state.servers.items() if needs_rewrite(topology, view)]
 
 
 def deploy(

@@ -1,4 +1,4 @@
-"""Finds the keys and search indexes that need a module, and refuses to remove that module. Read-only.
+"""Finds the keys and search indexes that need a module, and refuses to remove that module.
 
 Servers do not say which module a type belongs to. So a key stops a removal unless a module that stays is known to have
 its type. The search visits every key, and runs only when a module is removed.
@@ -6,16 +6,17 @@ its type. The search visits every key, and runs only when a module is removed.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from shardwright.engines.known_modules import BUILT_IN, SEARCH, types_of
-from shardwright.errors import ObservationError, PlanError
-from shardwright.model.plan import Phase, Restart, steps_of
+from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.model.plan import Phase, Restart, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
-from shardwright.model.wording import count
+from shardwright.model.wording import count, key_text
+from shardwright.modes.replication.control.save_files import WaitContext, rewrite_aofs
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.ports import Transport
@@ -24,6 +25,8 @@ from shardwright.server.replies import printable
 
 TIMEOUT = 30.0
 """Seconds for one exchange."""
+REWRITE_LIMIT = 3600.0
+"""Seconds for all servers to rewrite their append-only files."""
 SCANNED = 1_000
 """Approximate number of keys that one call visits. Clients wait meanwhile."""
 _SCRIPT = """#!lua flags=no-writes,allow-cross-slot-keys,allow-stale
@@ -46,6 +49,7 @@ class ModuleKey(NamedTuple):
     seat: Seat
     name: bytes
     kind: str
+    database: int
 
 
 def refuse_module_removal(wanted: Wanted, views: Mapping[Seat, ObservedServer], transport: Transport) -> None:
@@ -70,10 +74,11 @@ def refuse_module_removal(wanted: Wanted, views: Mapping[Seat, ObservedServer], 
     safe |= {kind for module in staying for kind in types_of(module.name)}
     safe -= {kind for module in removed for kind in types_of(module.name)}
     if key := find_key(losing, safe | BUILT_IN, transport, only=False):
-        way = f"delete such keys first; to list them: SCAN 0 TYPE {key.kind}"
+        select = f"SELECT {key.database}, then " if key.database else ""
+        way = f"delete such keys first; to list them: {select}SCAN 0 TYPE {key.kind}"
         if staying:
             way += f". If a module that stays has this type, add  types: [{key.kind}]  to it"
-        raise _in_use(removed, f"{key.seat} has the key {key.name[:100]!r} of type {key.kind}", way)
+        raise _in_use(removed, f"{key.seat} has the key {key_text(key.name)} of type {key.kind}", way)
 
 
 def refuse_restart_without_modules(
@@ -82,6 +87,18 @@ def refuse_restart_without_modules(
     """Like `refuse_module_removal`, for the servers that these phases restart."""
     restarted = {step.node for step in steps_of(phases) if isinstance(step, Restart)}
     refuse_module_removal(wanted, {seat: view for seat, view in views.items() if seat in restarted}, transport)
+
+
+def drop_module_commands(seats: Sequence[Seat], context: WaitContext) -> None:
+    """Rewrite the append-only files of servers that lose a module. They may restart by themselves before we do that.
+
+    Raises:
+        ApplyError: ``restart-failed``.
+    """
+    if failed := rewrite_aofs(seats, Phase("rewrite append-only files", (), Until.CONFIGURED, REWRITE_LIMIT), context):
+        lines = "".join(f"\n- {seat}: {why}" for seat, why in failed.items())
+        text = f"no module is removed, because these servers could not restart without it:{lines}"
+        raise ApplyError("restart-failed", text, hint="fix what the server reports, then run the same command again")
 
 
 def _in_use(removed: Iterable[ModuleState], found: str, way: str) -> PlanError:
@@ -117,7 +134,7 @@ def find_key(
             for seat, answer in transport.ask(batches, timeout=TIMEOUT).items():
                 match _last_reply(seat, answer):
                     case [_, bytes(key), bytes(kind)]:
-                        return ModuleKey(seat, key, printable(kind.decode("utf-8", "replace")))
+                        return ModuleKey(seat, key, printable(kind.decode("utf-8", "replace")), database)
                     case [bytes(cursor)] if cursor != b"0":
                         cursors[seat] = cursor
     return None

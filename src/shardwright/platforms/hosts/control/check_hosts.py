@@ -54,7 +54,7 @@ def check_hosts(access: HostAccess) -> tuple[HostSummary, ...]:
 
     inspections = [HostInspection(host) for host in access.spec.hosts]
     first, *others = run_parallel(look, inspections)
-    if moved := moved_names(access.spec, (one.state for one in inspections if one.state is not None)):
+    if moved := moved_names(access.spec, (pair for one in inspections if one.state for pair in one.state.dns_names)):
         fault = Finding(moved.code, Severity.ERROR, "hosts", moved.message, moved.hint)
         first = replace(first, faults=(fault, *first.faults))
     return first, *others

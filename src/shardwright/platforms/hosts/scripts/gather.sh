@@ -162,6 +162,9 @@ one_instance() { # name|config|data|started|pidfile
     /^(cluster-|replica-|sentinel )announce-ip / { gsub(/"/, ""); print "announces\t" n "\t" $NF }
     $1 == "requirepass" && $2 ~ /^restoring-[0-9a-f]+$/ && length($2) == 74 { print "restoring\t" n }
     END { if (v != "") print "appendonly\t" n "\t" v; if (plain != "") print "clients\t" n "\t" plain "\t" tls + 0 }' "$config"
+  [ ! -r "$data/started.conf" ] || awk -v n="$name" '/^# mode: standalone$/ { alone = 1 } /^(replicaof|slaveof) / { follows = 1 }
+    /^sentinel monitor / { gsub(/"/, ""); print "saved-primary\t" n "\t" $4 "\t" $5 }
+    END { if (alone && !follows) print "alone\t" n }' "$data/started.conf"
   [ ! -r "$data/.shardwright-running" ] || while read -r key value; do
     [ -z "$value" ] || say layout "$name" "$key" "$value"
   done <"$data/.shardwright-running"

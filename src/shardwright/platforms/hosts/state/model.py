@@ -211,6 +211,8 @@ class HostState:
             of NFS servers as ``SERVER:/PATH``, or a local disk in words.
         clients: by instance, the client ports without and with TLS in its configuration on the host; 0 if it has none.
         announces: by instance, the announced address in its configuration on the host.
+        alone: the servers that last started with ``mode: standalone``, and have not become replicas since.
+        saved_primaries: by Sentinel, the address of the primary in its saved state.
         announce: the host's `announce` at the last deploy; empty if it was not behind NAT.
         dns_names: the DNS names of all hosts, each with the address that it had at the last deploy to this host.
         stale: mount points with a stale NFS file handle, and instances whose data or working directory has one.
@@ -277,6 +279,8 @@ class HostState:
     appendonly: tuple[tuple[str, str], ...] = ()
     clients: tuple[tuple[str, tuple[int, int]], ...] = ()
     announces: tuple[tuple[str, str], ...] = ()
+    alone: tuple[str, ...] = ()
+    saved_primaries: tuple[tuple[str, str], ...] = ()
     announce: str = ""
     dns_names: tuple[tuple[str, str], ...] = ()
     stale: tuple[str, ...] = ()

@@ -9,15 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from shardwright.errors import PlanError
-from shardwright.platforms.hosts.state.model import HostState
 from shardwright.spec.model import ClusterSpec
 
 CONSENT = "changes-address"
 
 
-def moved_names(spec: ClusterSpec, states: Iterable[HostState]) -> PlanError | None:
-    """The error for all names that one of these hosts knows with another address; None if there is no such name."""
-    earlier = sorted({pair for state in states for pair in state.dns_names})
+def moved_names(spec: ClusterSpec, remembered: Iterable[tuple[str, str]]) -> PlanError | None:
+    """The error for all names that hosts remember with another address; None if there is no such name."""
+    earlier = sorted(set(remembered))
     now = {name: (host.name, address) for host in spec.hosts for name, address in host.dns_names}
     lines = [
         f"{name} (host {now[name][0]}) resolves to {now[name][1]}, and was {address} at the last deploy"

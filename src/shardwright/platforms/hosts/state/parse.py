@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 
+from shardwright.model.endpoint import host_port
 from shardwright.platforms.hosts.firewall.state import Peer, parse_firewall
 from shardwright.platforms.hosts.state.model import (
     DataState,
@@ -96,6 +97,8 @@ class _Reader:
             replaced_modules=tuple((r[0], r[1]) for r in self.all("module-replaced")),
             directives=tuple((r[0], tuple(r[1].split())) for r in self.all("directives")),
             announces=tuple((r[0], r[1]) for r in self.all("announces")),
+            alone=tuple(r[0] for r in self.all("alone")),
+            saved_primaries=tuple((r[0], host_port(r[1], _number(r[2]))) for r in self.all("saved-primary")),
             announce=self.one("outside")[0].strip("'"),
             dns_names=tuple((r[0], r[1]) for r in self.all("resolved")),
             stale=tuple(r[0] for r in self.all("stale")),
