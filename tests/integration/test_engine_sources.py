@@ -73,6 +73,20 @@ def test_a_replaced_program_is_rolled_out_and_an_older_one_is_refused(local):
 
 
 @pytest.mark.engine
+def test_a_removed_setting_gets_its_default_in_the_same_deploy_and_is_no_drift(local):
+    link = local.directory / "redis-server"
+    point(link, release_or_skip("redis", "8.8"))
+    host = f"{{name: here, address: 127.0.0.1, connect: '@local', ports: [{local.ports[0]}]}}"
+    spec = f"name: {local.name}\nmode: standalone\nengine: {{product: redis, program: {link}}}\nhosts: [{host}]\n"
+    spec += "ssh: {sudo: false}\nuser: ''\npaths: {base: ./base}\n"
+    for settings in ("settings: {databases: 4}", ""):
+        local.write(spec + settings)
+        assert (done := local.shardwright("deploy", ".", "--allow", "restarts-without-replica")).code == 0, done
+    assert redis.Redis(port=local.ports[0]).config_get("databases") == {"databases": "16"}
+    assert (done := local.shardwright("drift", ".", "--hosts")).code == 0, done
+
+
+@pytest.mark.engine
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("apt-get"), reason="it needs apt-get")
 def test_a_bundle_of_redis_is_deployed_once(local):

@@ -139,6 +139,21 @@ def test_a_server_starts_by_itself_after_a_postponed_removal_of_its_module(deplo
     assert (deployment.all_have(), deployment.send("GET", "plain")) == (True, "kept")
 
 
+@pytest.mark.long
+def test_a_lost_file_is_drift_and_data_without_its_module_is_not_called_damaged(deployment: Deployment) -> None:
+    deployment.shape(1, "mode: standalone\npersistence: {aof: false}")
+    deployment.deploy(deployment.tally)
+    deployment.send("TALLY.ADD", "key")
+    away = Path(deployment.tally).rename(deployment.directory / "away")
+    assert deployment.tally in failed(deployment.run("drift", "--hosts"), "drift-file")
+    away.rename(deployment.tally)
+    succeeded(deployment.run("remove", "--allow", "stops-servers"))
+    deployment.write()
+    assert "list that module" in failed(deployment.run("deploy"), "module-in-use")
+    deployment.deploy(deployment.tally)
+    assert deployment.send("TALLY.GET", "key") == 1
+
+
 def test_keys_of_a_module_survive_growth_and_a_restore(deployment: Deployment) -> None:
     tally = {"path": deployment.tally, "arguments": [100], "settings": {"tally.step": 5}}
     deployment.deploy(tally)

@@ -269,6 +269,7 @@ def test_redis_by_dnf_wins_over_a_module_stream_and_respects_excludes(lab: Lab, 
     repository.engine("redis", "7.0.20", "1")
     repository.publish()
     appstream.package("redis", "7.2.7", stream="7")
+    appstream.package("other", "1")
     appstream.publish()
     (site / "keys").mkdir()
     cluster = Cluster(tmp_path, host_with_dnf(lab, "alma-9"))
@@ -281,11 +282,11 @@ def test_redis_by_dnf_wins_over_a_module_stream_and_respects_excludes(lab: Lab, 
         cluster.refused("repository-key-differs", appstream.fingerprint)
         shutil.copy(repository.key, site / "keys/rpm")
         cluster.shell("echo 'exclude=redis*' >>/etc/dnf/dnf.conf")
-        cluster.refused("repository-uninstallable", "exclude")
+        cluster.refused("package-pinned", "exclude")
         cluster.shell("sed -i /^exclude/d /etc/dnf/dnf.conf")
         cluster.deploy()
-        cluster.shell("dnf -qy --refresh upgrade")
-        assert cluster.running("redis_version") == {"7.0.20"}
+        cluster.shell("dnf -qy --refresh upgrade && dnf -qy install other")  # no key is imported yet
+        assert cluster.shell("rpm -q --qf '%{VERSION}' redis") == "7.0.20"
         assert cluster.deploy().changed_nothing
     cluster.want("redis", "any")
     cluster.deploy()

@@ -129,6 +129,19 @@ def test_ubuntu_22_04_has_only_a_redis_that_is_too_old(lab: Lab, tmp_path: Path)
 
 
 @pytest.mark.long
+def test_ubuntu_26_04_and_alma_10_must_get_engines_that_can_copy_each_other(lab: Lab, tmp_path: Path) -> None:
+    with fleet(lab, tmp_path, "ubuntu-26.04", "alma-10", "alma-10") as made:
+        made.publish_debs("8.0.5")
+        made.rpms.package("redis", "7.2.7", "1.el10")
+        made.rpms.publish()
+        made.want("redis")
+        text = refusal(made, "engine-older", "h1 has redis 8.0.5, and h2 gets 7.2.7, h3 gets 7.2.7", 'version: "8.0"')
+        assert "engine-older" in made.play("--tags", "host", timeout=SECONDS).out, text
+        made.want('{product: redis, version: "8.0"}')
+        refusal(made, "engine-not-offered", "repository: redis}")
+
+
+@pytest.mark.long
 class TestDnf:
     """What dnf can do to us."""
 
@@ -182,6 +195,13 @@ class TestDnf:
         assert (result := made.run()).proved, result
         assert "(Redis 7.0.15)" in result.out + result.err
         assert versions(made) == {"7.0.15"}
+
+    def test_a_missing_tool_is_not_blamed_on_the_engine(self, made: Fleet) -> None:
+        made.rpms.engine("redis", "7.0.15")
+        made.rpms.publish()
+        made.want("redis\nfirewall: {clients: [0.0.0.0/0]}")
+        result = made.run()
+        assert ("[package-missing]" in result.err, "no package nftables" in result.err) == (True, True), result
 
     def test_a_package_with_another_signature_is_not_installed(self, made: Fleet, tmp_path: Path) -> None:
         package = RpmRepository(tmp_path / "stranger").package("redis", "7.0.15")

@@ -144,8 +144,10 @@ def save_plan(session: Session) -> None:
     if path is None or seen.error is not None:
         return
     if (servers := seen.servers) is None:
+        which = "not every" if any(place.running for place in seen.places) else "no"
+        text = f"{which} server runs yet, so there is no plan to save"
         hint = f"shardwright deploy {ENVIRONMENT}  starts them; --out needs running servers"
-        error = ObservationError("servers-not-running", "no server runs yet, so there is no plan to save", hint=hint)
+        error = ObservationError("servers-not-running", text, hint=hint)
         error.reword(session.worded)
         session.preview = replace(seen, error=error)
         return

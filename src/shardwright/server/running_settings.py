@@ -7,6 +7,7 @@ Therefore the names come from the tables, and not from ``CONFIG GET *``.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from functools import cache
 from typing import Protocol
 
@@ -76,11 +77,17 @@ def undeclared(view: ServerFacts, declared: Collection[str] = ()) -> Iterator[tu
     if known is None:
         return
     wished = {known.canonical(name) for name in declared}
-    for directive in known.directives.values():
+    for directive in (with_default_of(view, one) for one in known.directives.values()):
         found = view.settings.get(directive.name)
         free = _told(directive) and owner(directive.name) is None and directive.name not in wished
         if free and found is not None and directive.default is not None and not _same(view, directive, found):
             yield directive, found
+
+
+def with_default_of(view: ServerFacts, directive: Directive) -> Directive:
+    """Return the directive with its default on this server. The tables were read from nodes of a cluster."""
+    unsharded = directive.name == "databases" and view.settings.get("cluster-enabled") == "no"
+    return replace(directive, default="16") if unsharded else directive
 
 
 def _told(directive: Directive) -> bool:

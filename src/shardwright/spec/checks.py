@@ -138,6 +138,7 @@ def _room(draft: Draft) -> None:
         found = f"{_count(have, 'server')} on {_count(len(hosts), 'host')}"
         found += " that stay" if len(hosts) < len(draft.hosts) else ""
         hint = f"{wanted - have} more: add hosts, or ports or instances on a host"
+        hint += f"; or write  replicas: {have - 1}" if draft.with_sentinels and have > 1 else ""
         draft.refuse("not-enough-instances", ("hosts",), found, f"{sum_text} servers", hint, key=True)
         return
     spread = Domain(draft.sections["spread"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import partial
+from itertools import starmap
 from typing import TYPE_CHECKING
 
 from shardwright.app.environment import Environment
@@ -50,6 +51,7 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import moved_names, preflight
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
+from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
 from shardwright.ports import Fault
@@ -158,7 +160,7 @@ class HostSite:
         """See `Site.inspect`. If anything is to be changed, the hosts' warnings come before that."""
         with self._same_names(session):
             self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
-        self._refuse_stale_sentinels()
+        self._refuse_across_hosts()
         if check_passwords.config_changes(self.inspections):
             running = check_passwords.running_seats(self.included, session.environment.servers)
             check_passwords.require_contact(running, session.transport)
@@ -171,11 +173,13 @@ class HostSite:
         """See `Site.forecast`."""
         with self._same_names(session):
             places = tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
-        self._refuse_stale_sentinels()
+        self._refuse_across_hosts()
         return places
 
-    def _refuse_stale_sentinels(self) -> None:
-        if error := stale_sentinels(saved_roles(*host.blueprint_and_state) for host in self.included if host.state):
+    def _refuse_across_hosts(self) -> None:
+        """Reject what no single host can know."""
+        seen = [host.blueprint_and_state for host in self.included if host.state]
+        if error := stale_sentinels(starmap(saved_roles, seen)) or older_engines(starmap(host_engine, seen)):
             raise error
 
     @contextmanager

@@ -14,6 +14,7 @@ from shardwright.model.servers import Servers
 from shardwright.model.start_state import StartState
 from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.platforms.hosts.state.moved_names import CONSENT, moved_names
+from shardwright.platforms.hosts.state.older_engines import older_engines
 from shardwright.platforms.hosts.state.stale_sentinels import stale_sentinels
 from shardwright.spec.model import ClusterSpec
 
@@ -83,7 +84,7 @@ def refuse_across_hosts(spec: ClusterSpec, results: HostResults, allowed: Collec
     """Reject what no single host can know.
 
     Raises:
-        PlanError: ``address-resolves-differently``, ``sentinels-stale``.
+        PlanError: ``address-resolves-differently``, ``sentinels-stale``, ``engine-older``.
     """
     looks = [result for _, result in _each(results) if "saved_roles" in result]
     moved = moved_names(spec, ((name, address) for look in looks for name, address in look["dns_names"]))
@@ -91,6 +92,8 @@ def refuse_across_hosts(spec: ClusterSpec, results: HostResults, allowed: Collec
         raise moved
     if stale := stale_sentinels(look["saved_roles"] for look in looks):
         raise stale
+    if older := older_engines(look["engine"] for look in looks):
+        raise older
 
 
 def _each(results: HostResults) -> Iterator[tuple[str, Mapping[str, Any]]]:

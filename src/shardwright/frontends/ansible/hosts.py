@@ -32,6 +32,7 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
+from shardwright.platforms.hosts.state.older_engines import host_engine
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles
 from shardwright.spec.model import HostSpec
 
@@ -133,6 +134,7 @@ def look(
         "unused": [change.text for change in unused_certificates(blueprint, state)],
         "dns_names": [list(pair) for pair in state.dns_names],
         "saved_roles": dict(saved_roles(blueprint, state)),
+        "engine": dict(host_engine(blueprint, state)),
         "unproved": needs_proof(blueprint, state),
         "unclosed": needs_closing(blueprint, state),
         "clock": list(task.inspection.clock),

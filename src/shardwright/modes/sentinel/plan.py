@@ -19,6 +19,7 @@ from shardwright.model.plan import Configure, Failover, ForceFullResync, Hazard,
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, Promote, StopMonitoring
+from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.replication.recopy import recopy_hazards
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.modes.replication.sync_memory import require_sync_memory
@@ -46,7 +47,7 @@ def plan(topology: Topology, state: State) -> Plan:
     Raises:
         ObservationError: ``nodes-silent``.
         PlanError: ``sentinels-unsettled``, ``primary-renamed``, ``primary-foreign``, ``primary-unclear``,
-            ``not-alone``, ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
+            ``not-alone``, ``engine-older``, ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
     """
     vanished = vanished_hazards(topology, state)
     refuse_silent(topology, state)
@@ -82,7 +83,9 @@ def plan(topology: Topology, state: State) -> Plan:
         *hazards,
         *changed_setting_hazards(topology, state),
     )
-    return Plan(tuple(phase for phase in phases if phase.steps), hazards, fingerprint)
+    made = Plan(tuple(phase for phase in phases if phase.steps), hazards, fingerprint)
+    refuse_older_replicas(made.steps, state.servers, state.outdated)
+    return made
 
 
 def changed_setting_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:

@@ -22,7 +22,7 @@ from shardwright.modes.replication.observed_server import ObservedProcess, Obser
 from shardwright.modes.security.tls_phases import SET_LIVE
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.modules import module_differences, removed_modules
-from shardwright.server.running_settings import ServerFacts, table_of
+from shardwright.server.running_settings import ServerFacts, table_of, with_default_of
 from shardwright.server.settings_diff import differing_settings, is_live
 from shardwright.server.start_lines import NO_REASON
 
@@ -128,8 +128,8 @@ def dropped_settings(
         declared = {table.canonical(n) for n in known}
         for name in {table.canonical(name) for name in start.named} - declared - NO_REASON:
             directive = table.get(name)
-            if directive is not None and directive.default is not None:
-                found[name] = directive.default
+            if directive is not None and (default := with_default_of(view, directive).default) is not None:
+                found[name] = default
     return dict(sorted(found.items()))
 
 

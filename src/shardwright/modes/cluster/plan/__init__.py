@@ -49,6 +49,7 @@ from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
 __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
@@ -79,6 +80,7 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
     made = Plan(tuple(p for p in (giving_up, *phases) if p is not None), (*vanished, *lost, *hazards), print_of)
     refuse_failing_disks(topology, state, made)
     refuse_replicas_without_keys(state, made)
+    refuse_older_replicas(made.steps, state.views, state.outdated)
     return made
 
 

@@ -26,7 +26,7 @@ from shardwright.server.replies import Unreadable, printable
 
 ALWAYS = (
     *("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save"),
-    *("dir", ANNOUNCED_IP, ANNOUNCED_PORT),
+    *("cluster-enabled", "dir", ANNOUNCED_IP, ANNOUNCED_PORT),
 )
 """Settings to read even if `cluster.yml` does not have them. They are needed to judge other changes, and to check
 the data directory and the announced address."""

@@ -80,6 +80,8 @@ def hazards(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     if blueprint.firewall is None:
         yield from _closed_by_removal(blueprint, state)
         return
+    if not any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances):
+        return  # the kernel still lists the clients of servers that were removed a moment ago
     now, rules = state.firewall, rules_during_deploy(blueprint.firewall, state)
     earlier = now.recorded
     if earlier is None or table.difference(Names.of(blueprint).tag, earlier, now.table):

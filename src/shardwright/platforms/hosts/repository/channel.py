@@ -80,5 +80,7 @@ def pin(blueprint: Blueprint, state: HostState, channel: Channel, packages: tupl
         f"baseurl={channel.url}\n"
         f"includepkgs={','.join(f'{name}-{version}' for name in packages)}\n"
         "priority=1\nmodule_hotfixes=1\nskip_if_unavailable=1\ngpgcheck=1\n"
+        "# Without this line, dnf refuses to install anything on a host that has imported no key yet.\n"
+        "gpgkey=file:///dev/null\n"
     )
     return File(for_dnf, head + text, "root", "root", "0644")

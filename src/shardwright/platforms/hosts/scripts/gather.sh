@@ -157,10 +157,14 @@ one_instance() { # name|config|data|started|pidfile
   for manifest in "$data"/appendonlydir/*.manifest; do
     [ ! -s "$manifest" ] || say manifest "$name"
   done
-  [ ! -f "${config%.conf}.named" ] || say named "$name" "$(tr '\n' ' ' <"${config%.conf}.named")"
-  [ ! -f "$config" ] || awk -v n="$name" '$1 == "appendonly" { v = $2 } $1 == "port" { plain = $2 } $1 == "tls-port" { tls = $2 }
+  # The directives of earlier files, and of this one: a deploy may replace it without a further look.
+  named=
+  [ ! -f "${config%.conf}.named" ] || named=$(tr '\n' ' ' <"${config%.conf}.named")
+  [ ! -f "$config" ] || awk -v n="$name" -v named="$named" '/^[a-z]/ { named = named " " $1 }
+    $1 == "appendonly" { v = $2 } $1 == "port" { plain = $2 } $1 == "tls-port" { tls = $2 }
     /^(cluster-|replica-|sentinel )announce-ip / { gsub(/"/, ""); print "announces\t" n "\t" $NF }
     $1 == "requirepass" && $2 ~ /^restoring-[0-9a-f]+$/ && length($2) == 74 { print "restoring\t" n }
+    END { print "named\t" n "\t" named }
     END { if (v != "") print "appendonly\t" n "\t" v; if (plain != "") print "clients\t" n "\t" plain "\t" tls + 0 }' "$config"
   [ ! -r "$data/started.conf" ] || awk -v n="$name" '/^# mode: standalone$/ { alone = 1 } /^(replicaof|slaveof) / { follows = 1 }
     /^sentinel monitor / { gsub(/"/, ""); print "saved-primary\t" n "\t" $4 "\t" $5 }

@@ -41,6 +41,11 @@ refresh() { # <seconds>: fetches the lists; keeps in `failed` what went wrong, a
   failed=$({ apt "$1" update && complaints; } 2>&1)
 }
 
+require_engine() { # <package> that is not offered: refuses with other advice if it is a tool
+  case $1 in redis* | valkey*) return 0 ;; esac
+  refuse package-missing "the host's repositories have no package $1" "enable a repository that has it, or install it yourself"
+}
+
 explain_none() { # <suite> <range in words> <package>: why there is no version to install
   case $failed in
     '['*) printf '%s\n' "$failed" >&2; exit 1 ;;
@@ -51,6 +56,7 @@ explain_none() { # <suite> <range in words> <package>: why there is no version t
   esac
   [ -z "$1" ] || known_suite "$1" || refuse suite-missing "no source of apt offers the suite $1" \
     "add its line to /etc/apt/sources.list, or take engine.suite out of cluster.yml"
+  require_engine "$3"
   offers=$(table "$1" "$3" | awk '{ printf "%s%s", sep, $1 ($2 < 0 ? " (forbidden by a pin)" : ""); sep = ", " }')
   [ -n "$offers" ] || refuse engine-not-offered "apt has no package $3; wanted version $2" \
     "another engine.suite or Debian release; or engine: bundled"
@@ -116,6 +122,7 @@ explain_no_rpm() { # <package>
   offers=$(printf '%s' "${fitting:-$offered}" | tr '\n' ' ')
   [ -n "$offers" ] || [ -z "$failed" ] ||
     refuse dnf-failed "dnf has no package $1: $failed" "repair /etc/yum.repos.d there; or engine: bundled"
+  require_engine "$1"
   refuse engine-not-offered "dnf offers $1 ${offers:-in no version}${obstacle:+, kept back by its $obstacle}; wanted version $words" \
     "another engine.version in cluster.yml; or engine: bundled; see: dnf install $1"
 }

@@ -52,7 +52,14 @@ try_files() { # <version>
   patience=120
   with_files --assumeno && return 0
   [ $? != "$locked" ] || refuse dnf-locked "$(dnf_complaints)" "wait until that process has ended, then run again"
-  case $said in *'Operation aborted'*) ;; *) uninstallable "$1" "$(quoted)" ;; esac
+  case $said in
+    *'Operation aborted'*) ;;
+    *'No match for argument'*)
+      refuse package-pinned "an exclude keeps dnf from installing the engine $1" \
+        "remove the engine from exclude or excludepkgs in /etc/dnf/dnf.conf"
+      ;;
+    *) uninstallable "$1" "$(quoted)" ;;
+  esac
   printf '%s\n' "$said" | awk '/^[^ ]/ { on = /^Upgrading/ } on && /^ / && NF > 4 && $4 != "@commandline" { print $1, $3 }' |
     while read -r name new; do
       printf 'upgrade\t%s\t%s\t%s\n' "$name" "$(rpm -q --qf '%{VERSION}-%{RELEASE}\n' "$name" | head -n 1)" "$new"

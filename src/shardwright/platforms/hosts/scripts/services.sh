@@ -16,13 +16,18 @@ damaged() { # <data directory>; a log on stdin: refuses where the server's last 
   found=$(awk '
     /is starting oO0|FATAL CONFIG FILE/ { words = file = "" }
     match($0, /appendonly\.aof[.a-z0-9]*|[^ ]*\.rdb$/) { file = substr($0, RSTART, RLENGTH) }
-    words == "" && /Bad file format reading|(End|end) of file reading the append|Unrecoverable error reading the append|Error reading the RDB preamble|Unable to obtain the AOF file|Invalid AOF manifest|Internal error in RDB reading|Unexpected EOF reading RDB|Wrong signature trying to load|Short read or OOM loading DB|Wrong RDB checksum/ {
+    words == "" && /Bad file format reading|(End|end) of file reading the append|Unrecoverable error reading the append|Error reading the RDB preamble|Unable to obtain the AOF file|Invalid AOF manifest|Internal error in RDB reading|Unexpected EOF reading RDB|Wrong signature trying to load|Short read or OOM loading DB|Wrong RDB checksum|module data I can.t load/ {
       words = $0; sub(/^[^#*]*[#*] /, "", words); sub(/[:.] ?(make a backup|You can: ).*/, "", words)
     }
     END { if (words != "") {
       if (file == "") file = words ~ /manifest/ ? "appendonly.aof.manifest" : "dump.rdb"
       print file " (" words ")"
     } }')
+  case $found in *module*)
+    refuse module-in-use "the server can't read its data in $1 without a module: $found; nothing of it was changed" \
+      "list that module under modules in cluster.yml, and deploy again"
+    ;;
+  esac
   [ -z "$found" ] || refuse data-damaged "the server can't read its data in $1: $found; nothing of it was changed" \
     "keep a copy; if another member of its shard lives, move all of $1 but .shardwright-node away and deploy again: it joins \
 as a replica; else restore a backup; never repair the only copy in place"

@@ -43,8 +43,16 @@ def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
         *_kernel_at_boot(blueprint, state),
         *_overridden(blueprint, state),
         *_shared(blueprint, state),
+        *_missing_modules(blueprint, state),
         *firewall.other_rows(blueprint, state),
     )
+
+
+def _missing_modules(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
+    hint = "put the file back: no server starts without it"
+    for module in blueprint.modules if blueprint.servers else ():
+        if module.path not in state.modules:
+            yield Drift("drift-file", Truth.FILE, blueprint.host, module.path, "a module", "absent", Fix.PERSON, hint)
 
 
 def edited_configs(blueprint: Blueprint, state: HostState) -> dict[str, File]:

@@ -1,0 +1,37 @@
+"""Refuses a new replica that can't read the snapshots of its primary. It would ask for one again and again. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+
+from shardwright.engines.snapshot_formats import format_of, readers_of, reads
+from shardwright.engines.version import Version
+from shardwright.errors import PlanError, SpecError
+from shardwright.model.plan import Replicate
+from shardwright.model.seat import Seat
+from shardwright.modes.replication.observed_server import ObservedProcess
+
+
+def refuse_older_replicas(
+    steps: Iterable[object], views: Mapping[Seat, ObservedProcess], outdated: Collection[Seat]
+) -> None:
+    """Check each server that these steps make a replica, unless it is `outdated`: that one gets another program.
+
+    Raises:
+        PlanError: ``engine-older``.
+    """
+    for step in steps:
+        if not isinstance(step, Replicate) or step.node in outdated or not {step.node, step.primary} <= views.keys():
+            continue
+        replica, primary = views[step.node], views[step.primary]
+        try:
+            number, version = format_of(primary.product, Version.parse(primary.version)), Version.parse(replica.version)
+        except SpecError:
+            continue
+        if not reads(replica.product, version, number):
+            raise PlanError(
+                "engine-older",
+                f"{step.node} runs {replica.product} {version}, and can't copy {step.primary}, which runs "
+                f"{primary.product} {primary.version}; wanted {readers_of(number)}",
+                hint="write the primary's series into engine.version, and deploy: all servers need the same",
+            )
