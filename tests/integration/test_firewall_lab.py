@@ -16,7 +16,10 @@ from tests.kit.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
 
 INSTALL = "apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends"
-FIREWALLD = f"{INSTALL} firewalld && systemctl start dbus firewalld && firewall-cmd --permanent --add-port=8080/tcp"
+FIREWALLD = (
+    "systemctl mask user@.service && "  # firewalld brings pam_systemd, and a lab host waits 2 minutes for this unit to stop
+    f"{INSTALL} firewalld && systemctl start dbus firewalld && firewall-cmd --permanent --add-port=8080/tcp"
+)
 UFW = f"{INSTALL} ufw && ufw logging off && ufw allow 22/tcp && ufw --force enable"
 THEIR_RULES = {
     "h1": "firewall-cmd --list-all-zones; firewall-cmd --permanent --list-all-zones",

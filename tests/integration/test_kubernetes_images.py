@@ -52,22 +52,29 @@ def last_log(pods: Pods, pod: str) -> str:
             log.kill()
 
 
+def first_shard(pods: Pods) -> tuple[str, str]:
+    """Its primary and its replica. A deploy spreads the primaries over the nodes, so either pod may lead."""
+    names = "cache-shard-1-0", "cache-shard-1-1"
+    return names if pods.clients()[0].role()[0] == b"master" else names[::-1]
+
+
 def test_a_cluster(pods: Pods) -> None:
     code, said = pods.run("deploy")
     assert (code, "service-un" in said, len(pods.endpoints())) == (0, False, 6), said
-    check_tools(pods, "cache-shard-1-0")
-    first, second = pods.clients()[:2]
+    primary, replica = first_shard(pods)
+    first, second = (pods.clients()[int(name[-1])] for name in (primary, replica))
+    check_tools(pods, primary)
     assert (first.role()[0], first.set("b", "confirmed"), first.wait(1, 2000)) == (b"master", True, 1)
 
-    os.kill(pods.pid("cache-shard-1-0"), signal.SIGKILL)  # its disk lacks the key, so the guard must not let it lead
+    os.kill(pods.pid(primary), signal.SIGKILL)  # its disk lacks the key, so the guard must not let it lead
     wait_for(lambda: second.role()[0] == b"master" and pods.whole(), limit=150)
     assert lost_writes(pods.address(), {"b": "confirmed"}) == 0
-    assert "shardwright-guard: " in pods.kubectl("logs", "cache-shard-1-0")
+    assert "shardwright-guard: " in pods.kubectl("logs", primary)
     wait_for(lambda: first.info("replication").get("master_link_status") == "up", limit=150)
     pods.await_ready()
 
     with writing(6379, CANARY, pods.address()) as told:
-        log = last_log(pods, "cache-shard-1-1")
+        log = last_log(pods, replica)
         wait_for(pods.whole, limit=150)
     assert "Manual failover requested by replica" in log.partition("Received SIGTERM")[0], log
     assert (first.role()[0], told.failed, lost_writes(pods.address(), told.acknowledged)) == (b"master", [], 0)
@@ -94,9 +101,7 @@ def test_a_pod_whose_guard_waits_for_a_silent_replica_can_be_deleted(pods: Pods)
     """The guard is the first process of its container. Without a handler, it would ignore SIGTERM until its limit."""
     code, said = pods.run("deploy")
     assert code == 0, said
-    primary, replica = "cache-shard-1-0", "cache-shard-1-1"
-    if pods.clients()[0].role()[0] != b"master":  # the deploy has spread the primaries
-        primary, replica = replica, primary
+    primary, replica = first_shard(pods)
     frozen = pods.pid(replica)
     os.kill(frozen, signal.SIGSTOP)
     try:
