@@ -176,7 +176,7 @@ def test_a_cluster_fails_over_without_hairpin_nat(lab, tmp_path):
         for verb, code in (("plan", 4), ("verify", 1)):
             project.refuses(verb, code, "address-resolves-differently", f"was {project.address('h3')}")
         project.refuses("drift", 4, "address-resolves-differently", words=("--hosts",))
-        project.refuses("remove", 4, "address-resolves-differently", words=("--data", "confirm_data=nat"))
+        project.refuses("remove", 3, "host-unreachable", words=("--data", "confirm_data=nat"))
         records |= {"h3.lab.test": [], "h4.lab.test": ["127.0.1.1"], "h5.lab.test": [PRIVATE, project.address("h5")]}
         project.refuses("deploy", 2, "address-unresolved", "address-loopback", "address-ambiguous")
         assert project.with_files() == [*project.hosts]
@@ -271,7 +271,10 @@ def test_sentinels_behind_nat_from_an_ansible_inventory(lab, tmp_path):
         project.hosts[moving].exec(["systemctl", "stop", SERVER, SENTINEL])
         project.moves(moving)
         project.routers[moving].hairpin()
-        for refused in (project.plays(), project.plays("--tags", "host")):
+        for refused in (
+            project.plays(),
+            project.plays("--tags", "host", "-e", "shardwright_allow=disconnects-clients"),
+        ):
             assert "address-resolves-differently" in refused.out, refused
         project.succeeds("deploy", "--allow", "changes-address,forgets-host,disconnects-clients")
         assert project.replicas() == {project.address(name) for name in project.hosts if name != project.primary()}

@@ -167,8 +167,9 @@ def _directories(blueprint: Blueprint, state: HostState, with_data: bool) -> Ite
         text = f"remove {len(there)} directories if they are empty"
         yield Change(Removal.DIRECTORIES, text, Remove(("drop_folders", *there)))
     if blueprint.user and state.user and with_data and _made_here(state):
-        text = f"remove the user {blueprint.user.name}, unless another cluster needs it"
-        yield Change(Removal.DIRECTORIES, text, Remove(("drop_account_unless_used", blueprint.user.name)))
+        text = f"remove the user {blueprint.user.name}, unless backups or another cluster need it"
+        owned = [d.path for d in blueprint.directories if d.owner == blueprint.user.name]
+        yield Change(Removal.DIRECTORIES, text, Remove(("drop_account_unless_used", blueprint.user.name, *owned)))
 
 
 def _upwards(path: str) -> list[str]:

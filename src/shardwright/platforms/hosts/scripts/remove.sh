@@ -84,7 +84,10 @@ drop_bundle() { # <current> <prefix>: the link, and the version it names if no o
   rm -rf -- "$target"
 }
 
-drop_account_unless_used() { # <name>: another cluster of this host has files of that user
+drop_account_unless_used() { # <name> <its directory>...: backups are left there, or another cluster has files of that user
+  for kept in "$@"; do
+    case $kept in /*) [ "$(stat -c %U "$kept" 2>/dev/null)" != "$1" ] || return 0 ;; esac
+  done
   for root in /etc /var/lib /opt; do
     [ -z "$(find "$root" -xdev -maxdepth 4 \( -user "$1" -o -group "$1" \) 2>/dev/null | head -n 1)" ] || return 0
   done
