@@ -104,7 +104,7 @@ def test_the_version_that_apt_would_install_is_judged(folder, local, monkeypatch
         (tools / name).write_text(text)
         (tools / name).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
-    local.write(local.spec("settings: {cluster-databases: 4}").replace("bundled", "valkey"))
+    local.write(local.spec().replace("bundled", "valkey"))
     assert_refused(local, folder, UNFIT, "the host here has valkey 8.0.2")
 
 
