@@ -98,7 +98,7 @@ def test_the_loaded_table_is_compared(old: str, new: str, found: str) -> None:
     ("loaded", "peer", "advice"),
     [
         (None, Peer(STRANGER, 6379, True), "firewall.clients"),
-        (None, Peer(STRANGER, 6379, False), "firewall.clients"),
+        (None, Peer(STRANGER, 6379, False), ""),  # its server was removed
         (None, Peer("192.0.2.5", 16379, True), "firewall.members"),
         (replace(RULES, clients=(STRANGER,)), Peer(STRANGER, 6379, True), "firewall.clients"),
         (None, Peer("192.0.2.5", 6379, True), ""),
@@ -111,6 +111,13 @@ def test_the_loaded_table_is_compared(old: str, new: str, found: str) -> None:
 def test_a_connection_is_cut_only_with_consent(loaded: Rules | None, peer: Peer, advice: str) -> None:
     hazards = refusals.hazards(BLUEPRINT, host_with(loaded, peers=(peer,)))
     assert [hazard.message.split()[-1] for hazard in hazards] == ([advice] if advice else [])
+
+
+def test_a_client_that_was_connected_a_moment_ago_counts_while_servers_run(blueprint, running) -> None:
+    state = replace(running, firewall=FirewallState(has_nft=True, peers=(Peer(STRANGER, 6379, False),)))
+    assert [hazard.code for hazard in refusals.hazards(replace(blueprint, firewall=RULES), state)] == [
+        "locks-out-clients"
+    ]
 
 
 def test_an_ipv4_client_of_an_ipv6_socket_has_its_own_address() -> None:

@@ -80,13 +80,13 @@ def hazards(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
     if blueprint.firewall is None:
         yield from _closed_by_removal(blueprint, state)
         return
-    if not any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances):
-        return  # the kernel still lists the clients of servers that were removed a moment ago
     now, rules = state.firewall, rules_during_deploy(blueprint.firewall, state)
     earlier = now.recorded
     if earlier is None or table.difference(Names.of(blueprint).tag, earlier, now.table):
         earlier = Rules()  # nothing is known to be closed
-    peers = (peer for peer in now.peers if not _is_own(peer.address, state))
+    # After a removal, the kernel still lists the last clients for a minute.
+    serving = any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances)
+    peers = (peer for peer in now.peers if (serving or peer.established) and not _is_own(peer.address, state))
     admitted = (peer for peer in peers if earlier.admits(peer.address, peer.port))
     if cut := [peer for peer in admitted if not rules.admits(peer.address, peer.port)]:
         addresses = in_order(peer.address for peer in cut)
