@@ -329,7 +329,9 @@ OF_HOSTS = {
     "version": values("engine.version", "7.0", ">=7,<9"),
     "version that apt lacks": values("engine.version", "8.8", refused="engine-not-offered"),
     "suite": values("engine.suite", "bookworm", "stable"),
-    "program": values("engine.program", "/usr/bin/redis-server", "/bin/redis-server"),
+    "program": values(
+        "engine.program", "/usr/bin/redis-server", "/bin/redis-server", stays="/invocation:"
+    ),  # it restarts
     "repository that is not there": way(
         *({"engine": {"product": one["name"], "version": "8.0", "repository": one}} for one in _REPOSITORIES),
         refused="repository-unreadable",
