@@ -74,11 +74,11 @@ def test_a_restart_without_persistence_needs_a_second_consent() -> None:
     assert [hazard.code for hazard in made.hazards] == ["restarts-without-replica", "restart-loses-keys"]
 
 
-@pytest.mark.parametrize(("changed", "code"), [({"watchers": 3}, "not-alone"), ({"primary": AT[B]}, "role-differs")])
-def test_a_member_of_a_larger_deployment_is_not_standalone(changed, code) -> None:
+@pytest.mark.parametrize("changed", [{"watchers": 3}, {"primary": AT[B]}])
+def test_a_member_of_a_larger_deployment_is_not_standalone(changed) -> None:
     topology = environment(ONE).mode.topology
     assert plan(topology, alone()).empty
-    assert verify(topology, alone(**changed)).findings[0].code == code
+    assert verify(topology, alone(**changed)).findings[0].code == "not-alone"
     with pytest.raises(PlanError, match="mode: standalone"):
         plan(topology, alone(**changed))
 

@@ -28,7 +28,7 @@ def refuse_older_replicas(
             number, version = format_of(primary.product, Version.parse(primary.version)), Version.parse(replica.version)
         except SpecError:
             continue
-        if not reads(replica.product, version, number):
+        if number and not reads(replica.product, version, number):
             raise PlanError(
                 "engine-older",
                 f"{step.node} runs {replica.product} {version}, and can't copy {step.primary}, which runs "
