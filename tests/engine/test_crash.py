@@ -112,7 +112,7 @@ def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: P
         made.kill(1)
         assert TAKEN in made.start(1)
         wait_for(lambda: made.agrees() and all(map(made.in_step, (1, 4, 5))), "it follows its replica")
-        assert (made.role(1), made.client(1).dbsize()) == ("slave", 120)
+        assert (made.role(1), held(made, 1)) == ("slave", 120)
         made.converge()
         assert made.lost() == 0
 
@@ -175,7 +175,12 @@ def move_half_a_slot(made: Cluster) -> None:
     target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.execute_command("CLUSTER MYID"))
     source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target.execute_command("CLUSTER MYID"))
     source.migrate("127.0.0.1", made.first + 1, keys[:120], 0, 10_000, auth=PASSWORD)
-    wait_for(lambda: (made.client(3).dbsize(), made.client(4).dbsize()) == (80, 120), "the replicas have followed")
+    wait_for(lambda: (held(made, 3), held(made, 4)) == (80, 120), "the replicas have followed")
+
+
+def held(made: Cluster, number: int) -> int:
+    """DBSIZE of a Redis 8.8 replica leaves out the slots that its primary does not own."""
+    return made.client(number).info("keyspace").get("db0", {}).get("keys", 0)
 
 
 def test_a_kill_for_lack_of_memory_and_a_majority_that_is_gone(tmp_path: Path) -> None:

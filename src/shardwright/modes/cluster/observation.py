@@ -89,7 +89,8 @@ class NodeView:
         aof_enabled: it writes an append-only file.
         aof_rewriting: it is rewriting that file, or is about to.
         settings: the values from `CONFIG GET` for the names that were asked.
-        stray: number of keys by slot, for slots that are open or have no owner; empty if not asked.
+        stray: number of keys by slot, for slots that are open or have no owner; empty if not asked. It is an upper
+            limit if the server does not tell the slots.
         run_id, pid: identify the process; both change with a restart.
         failing: why it can't write to its disk, in words; empty if it can.
         write_errors: since its start, it has refused writes because it could not write to its disk.

@@ -96,6 +96,33 @@ def count_keys(
     return {**counts, **silent}
 
 
+def count_outside(
+    slots: Mapping[Seat, SlotSet], loads: Loads, transport: Transport, timeout: float
+) -> dict[Seat, int | None]:
+    """How many keys each primary has outside these slots; None if it does not say. Arguments as for `count_keys`."""
+    found: dict[Seat, int | None] = dict.fromkeys(sorted(slots), 0)
+    for database, seats in databases_in_use(loads, transport):
+        answers = database.ask({seat: _count_at_once(slots[seat]) for seat in seats}, timeout=timeout)
+        for seat, answer in answers.items():
+            before, more = found[seat], _difference(answer)
+            found[seat] = None if before is None or more is None else before + more
+    return found
+
+
+def _count_at_once(slots: SlotSet) -> list[Command]:
+    """Count all keys, and those of each slot. In a transaction, no client writes between the counts."""
+    return [("MULTI",), ("DBSIZE",), *(("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots), ("EXEC",)]
+
+
+def _difference(answer: Answer) -> int | None:
+    """All keys, minus those of the counted slots. None if the server refused, as it does with full memory."""
+    replies = None if isinstance(answer, Silence) else answer[-1]
+    if not isinstance(replies, list):
+        return None
+    total, *by_slot = (keys if isinstance(keys, int) else 0 for keys in replies)
+    return total - sum(by_slot)
+
+
 def read_load(seat: Seat, transport: Transport, timeout: float) -> ServerLoad:
     """The data that a server holds now, by database; empty if it does not answer."""
     answer = transport.ask({seat: [("INFO", "memory", "keyspace")]}, timeout=timeout)[seat]

@@ -15,11 +15,11 @@ from shardwright.errors import PlanError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
-from shardwright.model.wire import Answer, Command, Silence
+from shardwright.model.wire import Silence
 from shardwright.model.wording import count
-from shardwright.modes.cluster.control.databases import count_keys, databases_in_use
+from shardwright.modes.cluster.control.databases import count_keys, count_outside
 from shardwright.modes.cluster.observation import Role
-from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.cluster.state import ClusterState
 from shardwright.ports import Transport
 
 TIMEOUT = 30.0
@@ -35,11 +35,12 @@ def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
         return
     primaries = {seat: node for seat, node in state.nodes.items() if node.role is Role.PRIMARY and node.view.keys}
     closed = state.covered - SlotSet.of(*(slot.slot for slot in state.open_slots))
-    for seat, outside in _count_outside(primaries, transport).items():
+    owned, loads = {e: n.slots for e, n in primaries.items()}, {e: n.view.load for e, n in primaries.items()}
+    for seat, outside in count_outside(owned, loads, transport, TIMEOUT).items():
         if outside == 0:
             continue
         foreign = closed - primaries[seat].slots
-        counts = count_keys({seat: foreign}, {seat: primaries[seat].view.load}, transport, TIMEOUT)[seat]
+        counts = count_keys({seat: foreign}, {seat: loads[seat]}, transport, TIMEOUT)[seat]
         if isinstance(counts, Silence):
             yield _uncounted(seat, counts.detail)
         elif len(counts) < len(foreign):
@@ -59,31 +60,6 @@ def refuse_restart_with_hidden_keys(state: ClusterState, transport: Transport) -
     for finding in hidden_keys(state, transport):
         if finding.severity is Severity.ERROR:
             raise PlanError("restart-deletes-keys", f"no server is restarted: {finding.message}", hint=finding.hint)
-
-
-def _count_outside(primaries: Mapping[Seat, NodeState], transport: Transport) -> dict[Seat, int | None]:
-    """How many keys each primary has outside its own slots; None if it does not say."""
-    found: dict[Seat, int | None] = dict.fromkeys(sorted(primaries), 0)
-    for database, seats in databases_in_use({seat: node.view.load for seat, node in primaries.items()}, transport):
-        answers = database.ask({seat: _count_at_once(primaries[seat].slots) for seat in seats}, timeout=TIMEOUT)
-        for seat, answer in answers.items():
-            before, more = found[seat], _difference(answer)
-            found[seat] = None if before is None or more is None else before + more
-    return found
-
-
-def _count_at_once(slots: SlotSet) -> list[Command]:
-    """Count all keys, and those of each slot. In a transaction, no client writes between the counts."""
-    return [("MULTI",), ("DBSIZE",), *(("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots), ("EXEC",)]
-
-
-def _difference(answer: Answer) -> int | None:
-    """All keys, minus those of the counted slots. None if the server refused, as it does with full memory."""
-    replies = None if isinstance(answer, Silence) else answer[-1]
-    if not isinstance(replies, list):
-        return None
-    total, *by_slot = (keys if isinstance(keys, int) else 0 for keys in replies)
-    return total - sum(by_slot)
 
 
 def _by_owner(holder: Seat, counts: Mapping[int, int], state: ClusterState) -> Iterator[Finding]:

@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from shardwright.errors import ObservationError
+from shardwright.engines.version import Version
+from shardwright.errors import ObservationError, SpecError
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
-from shardwright.modes.cluster.control.databases import count_keys
+from shardwright.modes.cluster.control.databases import count_keys, count_outside
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import NodeView, Observation, Role
@@ -122,7 +123,38 @@ def _with_stray_keys(views: Mapping[Seat, NodeView], transport: Transport, timeo
     for seat, counts in count_keys(dict.fromkeys(holders, doubtful), loads, transport, timeout).items():
         if not isinstance(counts, Silence):
             found[seat] = replace(views[seat], stray={slot: n for slot, n in counts.items() if n})
+    return _with_untold_keys(found, transport, timeout)
+
+
+def _with_untold_keys(views: Mapping[Seat, NodeView], transport: Transport, timeout: float) -> dict[Seat, NodeView]:
+    """Add the moved keys of a Redis that has replaced the target of a move, and does not tell their slots.
+
+    It has no marks, but keys outside its slots. Each slot whose move has lost its target may have all of them.
+    """
+    primaries = {seat: view for seat, view in views.items() if view.myself.role is Role.PRIMARY}
+    targets = {view.id for view in primaries.values()}
+    moves = [move for view in primaries.values() for move in view.myself.migrating if move[0] in view.myself.slots]
+    told: dict[Seat, SlotSet] = {}
+    untold: dict[Seat, SlotSet] = {}
+    for seat, view in primaries.items():
+        slots = SlotSet.of(*(slot for slot, target in moves if target == view.id or target not in targets))
+        counted = view.myself.slots | SlotSet.of(*dict(view.myself.importing))
+        if view.keys and slots - counted and _hides_foreign_slots(view):
+            told[seat], untold[seat] = counted, slots - counted
+    found = dict(views)
+    loads = {seat: views[seat].load for seat in told}
+    for seat, keys in count_outside(told, loads, transport, timeout).items() if told else ():
+        if keys:
+            found[seat] = replace(views[seat], stray={**dict.fromkeys(untold[seat], keys), **views[seat].stray})
     return found
+
+
+def _hides_foreign_slots(view: NodeView) -> bool:
+    """Whether it counts 0 keys in each slot that it neither owns nor imports, as Redis does since 8.4."""
+    try:
+        return view.product == "redis" and Version.parse(view.version).series >= (8, 4)
+    except SpecError:
+        return False
 
 
 def _with_functions(views: Mapping[Seat, NodeView], transport: Transport, timeout: float) -> dict[Seat, NodeView]:
