@@ -27,7 +27,17 @@ from shardwright.spec.load import load
 
 pytestmark = pytest.mark.engine
 
-READS = {"acl|list", "cluster|myid", "cluster|info", "cluster|nodes", "info", "config|get", "auth", "pubsub|channels"}
+READS = {
+    "acl|list",
+    "cluster|myid",
+    "cluster|info",
+    "cluster|nodes",
+    "info",
+    "config|get",
+    "auth",
+    "pubsub|channels",
+    "module|list",
+}
 OTHERS = {"replconf", "ping", "psync", "config|resetstat", "client|setinfo", "cluster|countkeysinslot"}
 """What the servers say to each other, what the tests' own client says."""
 

@@ -33,6 +33,7 @@ _READS = frozenset(
         ("CLUSTER", "GETSLOTMIGRATIONS"),
         ("CONFIG", "GET"),
         ("ACL", "LIST"),
+        ("MODULE", "LIST"),
         ("CLIENT", "NO-TOUCH"),
     }
 )
