@@ -96,7 +96,7 @@ def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, bi
         assert made.lost() == 0
 
 
-@releases("redis-7.0", "valkey-8.1", long=("valkey-9.1", "redis-8.0", "redis-8.8"))
+@releases("redis-7.0", "valkey-8.1", "redis-8.8", long=("valkey-9.1", "redis-8.0"))
 def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: Path, binary: Path) -> None:
     """It owns no slot yet, but it has keys. It has two replicas: on Redis, one of them still follows it afterwards."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:

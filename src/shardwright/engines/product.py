@@ -43,6 +43,8 @@ class Capability(StrEnum):
     """A manual failover starts a new election, whatever the result and time of the replica's last one."""
     COORDINATED_FAILOVER = "sentinel-failover-coordinated"
     """Sentinels can ask the primary to hand over to a replica, which loses no writes."""
+    COUNTS_ONLY_OWN_SLOTS = "cluster-counts-only-own-slots"
+    """A server reports 0 keys for each slot that it neither owns nor imports, even if it holds some."""
 
 
 _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
@@ -56,6 +58,7 @@ _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
         Capability.FOLLOWS_IN_SHARD: {"valkey": (8, 1)},
         Capability.FORGETS_VOTES: {"valkey": (8, 1)},
         Capability.COORDINATED_FAILOVER: {"valkey": (9, 0)},
+        Capability.COUNTS_ONLY_OWN_SLOTS: {"redis": (8, 4)},
     }
 )
 

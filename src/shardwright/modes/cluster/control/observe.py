@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from shardwright.engines.version import Version
-from shardwright.errors import ObservationError, SpecError
+from shardwright.engines.product import Capability
+from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
@@ -19,6 +19,7 @@ from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import NodeView, Observation, Role
 from shardwright.modes.cluster.parsing import look_commands, parse_view, with_client_ports, with_inner_ports
+from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.settings.control.read_clients import loads_with_clients
@@ -139,7 +140,7 @@ def _with_untold_keys(views: Mapping[Seat, NodeView], transport: Transport, time
     for seat, view in primaries.items():
         slots = SlotSet.of(*(slot for slot, target in moves if target == view.id or target not in targets))
         counted = view.myself.slots | SlotSet.of(*dict(view.myself.importing))
-        if view.keys and slots - counted and _hides_foreign_slots(view):
+        if view.keys and slots - counted and supports(view, Capability.COUNTS_ONLY_OWN_SLOTS):
             told[seat], untold[seat] = counted, slots - counted
     found = dict(views)
     loads = {seat: views[seat].load for seat in told}
@@ -147,14 +148,6 @@ def _with_untold_keys(views: Mapping[Seat, NodeView], transport: Transport, time
         if keys:
             found[seat] = replace(views[seat], stray={**dict.fromkeys(untold[seat], keys), **views[seat].stray})
     return found
-
-
-def _hides_foreign_slots(view: NodeView) -> bool:
-    """Whether it counts 0 keys in each slot that it neither owns nor imports, as Redis does since 8.4."""
-    try:
-        return view.product == "redis" and Version.parse(view.version).series >= (8, 4)
-    except SpecError:
-        return False
 
 
 def _with_functions(views: Mapping[Seat, NodeView], transport: Transport, timeout: float) -> dict[Seat, NodeView]:
