@@ -8,7 +8,7 @@ command lines: see `_kind_of_restore`.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -76,6 +76,7 @@ class Request:
     keep_copies: int | None = None
     partial: bool = False
     deep: bool = False
+    sources: tuple[str, ...] = field(default=(), repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +110,14 @@ def _place(name: str, value: object) -> Place:
 def _consents(_: str, value: object) -> tuple[str, ...]:
     items = value if isinstance(value, list | tuple | set | frozenset) else [value]
     return read_consents(word for item in items for word in str(item).split(","))
+
+
+def _sources(name: str, value: object) -> tuple[str, ...]:
+    """A text is one source, even with commas: file names and URLs may have them."""
+    items = tuple(map(str, value if isinstance(value, list | tuple) else [value]))
+    if not all(items):  # an unset variable of the shell
+        raise PlanError("option-refused", f"one of the {name} is empty", hint=f"--data {name}=FILE.rdb")
+    return items
 
 
 def _bandwidth(_: str, value: object) -> float:
@@ -148,6 +157,7 @@ OPTIONS: Mapping[str, Option] = {
     "apt_lock_wait": Option(read_seconds, "SECONDS", "Wait so long while another process installs packages."),
     "from_backup": Option(_place, "DIR", "Restore this backup, or the newest one in this directory."),
     "into": Option(_into, "KIND", "What gets the data: new (a cluster without data), lost-shards, or running."),
+    "sources": Option(_sources, "SOURCE", "An RDB file, or a directory of them. May be repeated."),
     "shard": Option(_text, "NAME", "Write only the keys of this shard that the running cluster lacks."),
     "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
     "signers": Option(_path, "FILE", "Refuse a backup that none of these ssh keys has signed."),
@@ -187,6 +197,7 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
         *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via", "keep_copies", "partial"),
         *("bandwidth", "server", "reports"),
     ),
+    Command.IMPORT: ("sources", "allow", "server", "bandwidth", "reports"),
     Command.BACKUP_DRILL: (*_BACKUP_FILES, "allow", "reports"),
 }
 """The options of each verb."""
@@ -209,6 +220,8 @@ def parse_request(command: Command, given: Mapping[str, object], *, dry: bool = 
         request = Request(command, dry or command is Command.PLAN, **values)
         if command is Command.BACKUP:
             _check_backup(request)
+        if command is Command.IMPORT and not request.sources:
+            raise PlanError("option-refused", "the source of the import is missing", hint="--data sources=FILE.rdb")
         if command is Command.RESTORE or request.from_backup is not None or request.into is not None:
             return _restore(request)
         return request

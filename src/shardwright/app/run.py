@@ -31,7 +31,7 @@ _INSTALLS = (Command.DEPLOY, Command.PLAN)
 _NEEDS_HOSTS = (*_INSTALLS, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
 """Verbs that fail without a login on the hosts. The others can do with the servers alone."""
 _LOCKS = (Command.DEPLOY, Command.APPLY, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
-_COPIES = (Command.BACKUP, Command.RESTORE)
+_COPIES = (Command.BACKUP, Command.RESTORE, Command.IMPORT)
 _ENDED_BY = {
     "slots-unsettled": Command.DEPLOY,
     "nodes-silent": Command.DEPLOY,
@@ -189,6 +189,10 @@ def stages_of(request: Request) -> tuple[Stage, ...]:
             from shardwright.app.backup.create import back_up, preview_backup
 
             return (_look, preview_backup if request.dry else back_up)  # it locks only while it copies
+        case Command.IMPORT:
+            from shardwright.app.imports.stages import import_stages
+
+            return (_look, *import_stages(request))
         case other:
             raise ValueError(f"{other} has no stages")
 

@@ -24,6 +24,7 @@ class Command(StrEnum):
     STATUS = "status"
     BACKUP = "backup"
     RESTORE = "restore"
+    IMPORT = "import"
     REMOUNT = "remount"
     BACKUP_DRILL = "backup-drill"
     PYINFRA = "pyinfra"

@@ -40,7 +40,7 @@ from shardwright.spec.model import ClusterSpec
 if TYPE_CHECKING:
     from shardwright.platforms.hosts.control.connections import Connections
 
-_ASK_FOR_RESTARTS = (Command.DEPLOY, Command.PLAN, Command.BACKUP, Command.RESTORE)
+_ASK_FOR_RESTARTS = (Command.DEPLOY, Command.PLAN, Command.BACKUP, Command.RESTORE, Command.IMPORT)
 
 
 @contextmanager

@@ -30,7 +30,7 @@ from shardwright.report import terminal
 from shardwright.report.text import of_severity, verdict_line
 
 LEFT_OUT = LeftOut("this play", "run the whole site playbook, without --limit and --tags")
-_COPIES = (Command.BACKUP, Command.RESTORE)
+_COPIES = (Command.BACKUP, Command.RESTORE, Command.IMPORT)
 
 
 def option_names(verb: str) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from shardwright.frontends.cli.cluster import apply, drift, plan, verify
 from shardwright.frontends.cli.deploy import deploy, drill, prune, remove
 from shardwright.frontends.cli.explain import explain
 from shardwright.frontends.cli.image import image
+from shardwright.frontends.cli.import_data import import_data
 from shardwright.frontends.cli.init import init
 from shardwright.frontends.cli.ledger import ledger
 from shardwright.frontends.cli.reconcile import reconcile
@@ -28,7 +29,7 @@ from shardwright.frontends.garbage_collection import collect_rarely
 from shardwright.report.closed_pipe import outlive_readers
 
 _GROUPS: dict[str, tuple[click.Command, ...]] = {
-    "Start": (init, adopt, schema),
+    "Start": (init, adopt, import_data, schema),
     "Change a cluster": (plan, deploy, apply, reconcile, remove, prune),
     "Check a cluster": (status, verify, drift, drill, storage),
     "Use a cluster": (connect, cli, targets),

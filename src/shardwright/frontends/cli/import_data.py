@@ -1,0 +1,31 @@
+"""`shardwright import`: copies the data of other servers into a deployment."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from shardwright.app.request import OPTIONS, parse_request
+from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
+from shardwright.frontends.cli.requests import dry_flag, flags, given_options, run_here, show
+from shardwright.model.option_words import for_apply
+from shardwright.model.run import Command
+
+
+@click.command("import")
+@environment_argument
+@click.option(
+    "--from", "--sources", "sources", metavar="SOURCE", multiple=True, required=True, help=OPTIONS["sources"].help
+)
+@flags(Command.IMPORT, without=("sources",))
+@dry_flag
+@exits_with_code
+def import_data(environment: str, dry: bool, **options: Any) -> None:
+    """Copy the data of other servers into a deployment that runs, and compare every key.
+
+    Before the first write, it names all that does not fit: types, databases, memory, and keys that exist.
+    """
+    request = parse_request(Command.IMPORT, given_options(options), dry=dry)
+    loaded = read_environment(find_file(environment))
+    show(run_here(loaded, request, wording=for_apply), loaded, request)

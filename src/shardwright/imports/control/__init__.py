@@ -1,0 +1,1 @@
+"""Reads sources, and writes to the servers that get their data."""
