@@ -219,5 +219,5 @@ def test_a_silent_port_and_a_server_without_cluster_mode_are_refused(tmp_path: P
     done = CliRunner().invoke(main, ["adopt", "redis-0.redis.shop.svc.cluster.local:6379", *words])
     assert (done.exit_code, "[adopt-pods]" in done.output) == (2, True), done.output
     with lab(tmp_path / "s", 6, settings={"cluster-enabled": "no"}) as made:
-        done = CliRunner().invoke(main, ["adopt", f"127.0.0.1:{made.ports[0]}", *words])
+        done = CliRunner().invoke(main, ["adopt", f"127.0.0.1:{made.ports[0]}", *words, "--add-sentinels"])
         assert (done.exit_code, "standalone server on loopback" in done.output) == (4, True), done.output

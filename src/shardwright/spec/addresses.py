@@ -17,6 +17,11 @@ from shardwright.spec.schema import HostSection
 LookUp = Callable[[Iterable[str]], Mapping[str, list[str] | str]]
 """Returns the addresses of each DNS name, or why it has none."""
 _FIELDS = ("address", "announce")
+PLACEHOLDERS: Mapping[str, tuple[str, str]] = {f"new{n}": (f"192.0.2.{n}", f"2001:db8::{n}") for n in (1, 2, 3)}
+"""The hosts that `adopt --add-sentinels` writes, each with the IPv4 and IPv6 address that the user must replace.
+
+Only these pairs are rejected: test networks use the ranges for documentation as real addresses.
+"""
 
 
 def resolve(draft: Draft, look_up: LookUp | None) -> None:
@@ -50,6 +55,7 @@ def check(draft: Draft, *, all_local: bool) -> None:
     """Adds the problems of the resolved addresses. `all_local`: every host is this machine."""
     if not all_local:
         _loopback(draft)
+    _placeholders(draft)
     _families(draft)
     _hidden_hosts(draft)
 
@@ -99,6 +105,13 @@ def _loopback(draft: Draft) -> None:
         named = (index, field) in draft.dns_names
         hint = "look for the name in /etc/hosts of this machine; or write the IP address" if named else ""
         draft.refuse("address-loopback", ("hosts", index, field), shown(draft, index, field, address), wanted, hint)
+
+
+def _placeholders(draft: Draft) -> None:
+    for index, host in draft.hosts:
+        if host.address in PLACEHOLDERS.get(host.name, ()):
+            found, wanted = f"{host.address}, the placeholder that adopt wrote", f"the address of the host {host.name}"
+            draft.refuse("address-placeholder", ("hosts", index, "address"), found, wanted, "replace it")
 
 
 def _families(draft: Draft) -> None:

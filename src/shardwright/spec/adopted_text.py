@@ -15,6 +15,8 @@ from shardwright.spec.names import LOCAL
 from shardwright.spec.scaffold import scalar
 
 _DEFAULT_PERSISTENCE = Persistence()
+_DOMAINS = "none, host, rack or zone"
+_SSH = "# ssh: {user: deploy, key: ~/.ssh/id_ed25519} # without this line, your ssh configuration decides"
 
 
 def adopted_text(spec: ClusterSpec, password: str, door: str) -> str:
@@ -28,12 +30,8 @@ def adopted_text(spec: ClusterSpec, password: str, door: str) -> str:
     local = all(ip_address(h.address).is_loopback for h in spec.hosts)
     parts = [
         *_head(spec, door),
-        f"spread: {spec.spread.value} # as its shards are spread now: none, host, rack or zone",
-        *(
-            _this_machine(spec)
-            if local
-            else ["", "ssh: {user: deploy, key: ~/.ssh/id_ed25519} # only for the hosts' part"]
-        ),
+        *([] if spec.mode is Mode.STANDALONE else [f"spread: {spec.spread.value} # as it is now: {_DOMAINS}"]),
+        *(_this_machine(spec) if local else ["", _SSH]),
         "",
         *_hosts(spec, local),
         "",
@@ -82,8 +80,11 @@ def _head(spec: ClusterSpec, door: str) -> list[str]:
         f"name: {scalar(spec.name)}",
         f"engine: {engine}",
     ]
+    if spec.mode is Mode.STANDALONE:
+        return [*lines, "mode: standalone"]
     if spec.mode is Mode.SENTINEL:
         options = [f"sentinel: {_flow(asdict(spec.sentinel))}"] if spec.sentinel else []
+        options += [f"port: {port}" for port in {port for host in spec.hosts for port in host.serverless_ports}]
         return [*lines, "mode: sentinel", f"replicas: {spec.replicas}", *options]
     lines += [f"shards: {spec.shards}", f"replicas: {spec.replicas} # of each shard"]
     return [*lines, f"bus_offset: {spec.bus_offset}"] if spec.bus_offset != 10_000 else lines
@@ -100,7 +101,7 @@ def _this_machine(spec: ClusterSpec) -> list[str]:
 
 
 def _hosts(spec: ClusterSpec, local: bool) -> list[str]:
-    known = all(host.zone for host in spec.hosts)
+    known = all(host.zone for host in spec.hosts) or len(spec.hosts) == 1
     comment = (
         "" if known else " # which zone and rack they stand in can't be seen from outside: add  zone: NAME  to each"
     )
@@ -112,7 +113,8 @@ def _host(host: HostSpec, local: bool) -> str:
     fields += [f"hostname: {host.hostname}"] if host.hostname else []
     fields += [f"zone: {scalar(host.zone)}"] if host.zone else []
     fields += [f"connect: {json.dumps(LOCAL)}"] if local else []
-    return ", ".join([*fields, f"ports: [{', '.join(map(str, host.ports))}]"])
+    ports = f"ports: [{', '.join(map(str, host.ports))}]" if host.ports else "instances: 0"
+    return ", ".join([*fields, ports])
 
 
 def _settings(spec: ClusterSpec) -> list[str]:

@@ -6,14 +6,17 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.cluster.discovered import SIX, Member, discovered
+from tests.unit.cluster.discovered import SIX, Member, defaults, discovered
 
 from shardwright.app.adopt.adopted_spec import adopted_spec, first_plan
-from shardwright.errors import PlanError
+from shardwright.app.adopt.sentinels import sentinel_spec
+from shardwright.app.environment import Environment
+from shardwright.errors import PlanError, SpecError
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import Observation
+from shardwright.modes.sentinel.state import SentinelView, ServerView, State, Watch
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec, Persistence
@@ -202,3 +205,48 @@ def test_all_reasons_are_said_at_once() -> None:
     error = refused(discovered(members))
     assert "has 2 (" in str(error)
     assert "CONFIG SET save" in str(error)
+
+
+@pytest.mark.parametrize(("old", "placeholder"), [("10.0.0.9", "192.0.2.2"), ("fd00::9", "2001:db8::2")])
+def test_a_placeholder_is_a_mistake_in_the_file(old: str, placeholder: str) -> None:
+    view = ServerView((old, 6379), None, False, True, 0, 0, 0, "valkey", "9.1.2", defaults(SIX[0]))
+    state = State({Seat(f"{old}:6379", old): view}, {}, {})
+    text = adopted_text(sentinel_spec("c", state, None, add_sentinels=True).spec, "", old)
+    with pytest.raises(SpecError) as caught:
+        loads(text)
+    assert [problem.code for problem in caught.value.problems] == ["address-placeholder"] * 3
+    assert placeholder in text.splitlines()[caught.value.problems[1].line - 1]
+    assert loads(text.replace(placeholder[:-1], old[:-1]))[0].hosts[0].ssh.user is None
+
+
+def watched(servers: list[tuple[str, int]], sentinels: list[tuple[str, int]]) -> State:
+    options = {"name": "old", "quorum": "2", "down-after-milliseconds": "5000", "failover-timeout": "60000"}
+    watch = Watch(servers[0], (), 0, options | {"parallel-syncs": "1"}, {}, {}, "")
+    view = ServerView(servers[0], None, False, True, 0, 0, 0, "valkey", "9.1.2", defaults(SIX[0]))
+    return State(
+        {Seat(f"{at[0]}:{at[1]}", at[0]): replace(view, at=at) for at in servers},
+        {Seat(f"{at[0]}:{at[1]}", at[0]): SentinelView(False, frozenset({"old"}), watch, at=at) for at in sentinels},
+        {},
+    )
+
+
+@pytest.mark.parametrize(
+    "sentinels",
+    [
+        [("10.0.0.1", 26379), ("10.0.0.2", 26379), ("10.0.0.3", 26400)],
+        [("10.0.0.1", 26379), ("10.0.0.1", 26380), ("10.0.0.2", 26379)],
+        [("10.0.0.3", 26379), ("10.0.0.4", 26379), ("10.0.0.5", 26379)],
+        [("10.0.0.2", 26379), ("10.0.0.4", 26379), ("10.0.0.5", 26379)],
+    ],
+)
+def test_sentinels_keep_their_places(sentinels: list[tuple[str, int]]) -> None:
+    state = watched([("10.0.0.1", 6379), ("10.0.0.2", 6379)], sentinels)
+    environment = Environment(Path(), written(sentinel_spec("c", state, None).spec))
+    places = map(environment.addresses.endpoint, environment.mode.topology.sentinels)
+    assert sorted((at.host, at.port) for at in places) == sentinels
+
+
+def test_a_sentinel_on_another_port_is_named() -> None:
+    state = watched([(f"10.0.0.{n}", 6379) for n in (1, 2, 3)], [(f"10.0.0.{n}", 5000) for n in (1, 2, 3)])
+    with pytest.raises(PlanError, match=r"10\.0\.0\.1:5000"):
+        sentinel_spec("c", state, None)

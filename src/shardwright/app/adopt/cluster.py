@@ -26,9 +26,10 @@ from shardwright.model.secret import Secret
 from shardwright.model.wording import count
 from shardwright.modes.cluster.control.discover import discover
 from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
+from shardwright.spec.addresses import PLACEHOLDERS
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
-from shardwright.spec.model import ClusterSpec, Domain
+from shardwright.spec.model import ClusterSpec, Domain, Mode
 from shardwright.spec.regular_files import read_regular
 from shardwright.spec.scaffold import refuse_existing, write_pair
 from shardwright.spec.security import MAX_FILE, ask_for, password_line
@@ -76,11 +77,18 @@ class AdoptResult:
     files: tuple[Path, Path]
     adoption: AdoptedSpec
     plan: Plan | None
-    """None for a standalone server: its new hosts do not run yet."""
+    """None if the file has hosts or Sentinels that do not run yet."""
 
 
 def adopt_environment(
-    address: str, *, directory: Path, name: str, source: PasswordSource, env: Mapping[str, str], force: bool = False
+    address: str,
+    *,
+    directory: Path,
+    name: str,
+    source: PasswordSource,
+    env: Mapping[str, str],
+    force: bool = False,
+    add_sentinels: bool = False,
 ) -> AdoptResult:
     """Write `directory`/`name` for the cluster of the node at `address`. Change nothing else.
 
@@ -91,6 +99,7 @@ def adopt_environment(
         source: where the cluster's password is.
         env: environment variables, which may have the password.
         force: overwrite existing files.
+        add_sentinels: write three new hosts for a single server.
 
     Raises:
         SpecError: ``adopt-address``, ``adopt-pods``, ``environment-exists``, or the password can't be read.
@@ -100,15 +109,16 @@ def adopt_environment(
     door = _door(address)
     refuse_existing(directory, name, force=force)
     password = source.read(env)
-    adoption, planner = _look(door, name, password)
+    adoption, planner = _look(door, name, password, add_sentinels)
     home = directory / name
     text = adopted_text(adoption.spec, source.section(), address)
-    plan = planner(loaded(text, home, env))
+    checked = text.replace("{name: new", "{name: host") if add_sentinels else text  # no placeholders by these names
+    plan = planner(loaded(checked, home, env))
     return AdoptResult(write_pair(home, text), adoption, plan)
 
 
 def _look(
-    door: tuple[str, int], name: str, password: Secret | None
+    door: tuple[str, int], name: str, password: Secret | None, add_sentinels: bool
 ) -> tuple[AdoptedSpec, Callable[[ClusterSpec], Plan | None]]:
     """Return the spec for whatever runs at `door`, and a function that makes the first plan for it."""
     places = AnnouncedAddresses()
@@ -117,7 +127,9 @@ def _look(
     with closing(RespTransport(places, Login(password) if password else None)) as transport:
         state = discover_sentinels(transport, first, places.seat_at)
     if state is not None:
-        return sentinel_spec(name, state, password), first_sentinel_plan if state.sentinels else lambda _: None
+        adoption = sentinel_spec(name, state, password, add_sentinels=add_sentinels)
+        complete = state.sentinels or adoption.spec.mode is Mode.STANDALONE
+        return adoption, first_sentinel_plan if complete else lambda _: None
     with closing(RespTransport(places, Login(password, "") if password else None)) as transport:
         found = discover(transport, RealClock(), first, places.seat_at, password)
     adoption = adopted_spec(name, found.observation, password=password, unlike=found.unlike)
@@ -149,7 +161,7 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
     placed = for_environment(str(adopted.files[0].parent))
     said = [f"{f.severity}: {f.message} [{f.code}]\n  hint: {placed(f.hint)}" for f in adopted.adoption.findings]
     said += [f"wrote {path}" for path in adopted.files]
-    if adopted.plan is None:
+    if spec.hosts[0].name in PLACEHOLDERS:
         names = [host.name for host in spec.hosts[:-1]]
         new, limits = ", ".join(names), " --limit ".join(names)
         said.append(
@@ -157,21 +169,23 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
         )
         return [*said, f"next: shardwright deploy {adopted.files[0]} --limit {limits}"]
     replicas = count(spec.replicas, "replica")
-    shape = (
-        f"1 primary, {replicas}, {spec.sentinel.count} Sentinels"
-        if spec.sentinel
-        else f"{count(spec.shards, 'shard')} with {replicas} each"
-    )
+    shape = {
+        Mode.CLUSTER: f"{count(spec.shards, 'shard')} with {replicas} each",
+        Mode.SENTINEL: f"1 primary, {replicas}, {spec.sentinel.count if spec.sentinel else 'no'} Sentinels",
+        Mode.STANDALONE: "1 server",
+    }[spec.mode]
     said.append(
         f"{spec.name}: {shape}, {count(len(spec.hosts), 'host')}, {spec.engine.product.value} {spec.engine.version}"
     )
+    if adopted.plan is None:
+        return [*said, "nothing was changed", f"next: shardwright deploy {adopted.files[0]} --dry"]
     if adopted.plan.empty:
         said.append("nothing was changed, and the first plan is empty")
     else:
         said.append(f"nothing was changed; the first apply would do {len(adopted.plan.steps)} things:")
         said += [f"  {step}" for step in adopted.plan.steps[:12]]
         said += [f"it needs your consent: {hazard.message} [{hazard.code}]" for hazard in adopted.plan.hazards]
-    if spec.spread is Domain.HOST:
+    if spec.spread is Domain.HOST and len(spec.hosts) > 1:
         said.append("add zones to the hosts if they have some; then write  spread: zone")
     said.append(f"next: shardwright verify {adopted.files[0]}")
     return said

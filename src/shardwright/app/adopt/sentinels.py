@@ -1,13 +1,14 @@
-"""Makes the spec for running Sentinels and their servers, or for a standalone server that should get Sentinels.
+"""Makes the spec for servers that are no cluster: with Sentinels, a primary with replicas, or a single server.
 
-A standalone server becomes the last host, after three new ones. So these get the Sentinels, and its own host needs no
-change.
+A single server that should get Sentinels becomes the last host, after three new ones. So these get the Sentinels, and
+its own host needs no change.
 """
 
 from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Plan
+from shardwright.model.report import Finding, Severity
 from shardwright.model.run import Command
 from shardwright.model.secret import Secret
 from shardwright.modes.sentinel.state import State
@@ -25,24 +27,25 @@ from shardwright.modes.sentinel.topology import OWN_DEFAULTS
 from shardwright.modes.settings.adopt_settings import adopted_settings
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.server.modules import as_entries
+from shardwright.spec.addresses import PLACEHOLDERS
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec, Mode, Security, SentinelSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
 
 
-def sentinel_spec(name: str, state: State, password: Secret | None) -> AdoptedSpec:
-    """Return the spec that describes `state`, the result of `discover`.
+def sentinel_spec(name: str, state: State, password: Secret | None, *, add_sentinels: bool = False) -> AdoptedSpec:
+    """Return the spec that describes `state`, the result of `discover`. With `add_sentinels`, it has three new hosts.
 
     Raises:
         PlanError: ``adopt-engine``, ``adopt-tls``, ``adopt-layout``.
     """
     _refuse(state)
-    hosts = _hosts(state) if state.sentinels else _with_new_hosts(state)
-    settings = adopted_settings(state.servers, OWN_DEFAULTS if state.sentinels else ())
+    hosts = _with_new_hosts(state) if add_sentinels else _hosts(state)
+    settings = adopted_settings(state.servers, () if add_sentinels else OWN_DEFAULTS)
     local = all(ip_address(host.address).is_loopback for host in hosts)
     servers = sum(len(host.ports) for host in hosts)
     spec = ClusterSpec(
         name=name,
-        mode=Mode.SENTINEL,
+        mode=Mode.SENTINEL if servers > 1 or state.sentinels else Mode.STANDALONE,
         engine=adopted_engine([*state.servers.values()]),
         shards=1,
         replicas=servers - 1,
@@ -51,10 +54,23 @@ def sentinel_spec(name: str, state: State, password: Secret | None) -> AdoptedSp
         persistence=settings.persistence,
         modules=as_entries(view.modules for view in state.servers.values()),
         security=Security(password, open=password is None and not local),
-        spread=Domain.HOST if servers == len(hosts) else Domain.NONE,
+        spread=Domain.HOST if all(len(host.ports) <= 1 for host in hosts) else Domain.NONE,
         sentinel=_options(state) if state.sentinels else None,
     )
-    return AdoptedSpec(spec, (*settings.findings, *(access_findings(spec, ()) if state.sentinels else ())))
+    notes = () if add_sentinels else (*_new_sentinels(spec), *access_findings(spec, ()))
+    return AdoptedSpec(spec, (*settings.findings, *notes))
+
+
+def _new_sentinels(spec: ClusterSpec) -> Iterator[Finding]:
+    if spec.mode is Mode.SENTINEL and spec.sentinel is None:
+        yield Finding(
+            "adopt-adds-sentinels",
+            Severity.WARNING,
+            spec.name,
+            "no Sentinel watches these servers. The first deploy adds three; from then on, a failover or a rolling "
+            "restart can make another server the primary",
+            "let your clients ask the Sentinels, or give them haproxy: shardwright explain sentinel",
+        )
 
 
 def first_sentinel_plan(spec: ClusterSpec) -> Plan:
@@ -74,31 +90,60 @@ def _refuse(state: State) -> None:
         )
     if tls := [str(seat) for seat, view in state.servers.items() if view.settings.get("tls-port", "0") != "0"]:
         raise PlanError("adopt-tls", f"{', '.join(tls)} use TLS", hint="it can't be adopted yet")
-    beside = sorted((view.at[0], view.port + PORT_DISTANCE) for view in views)
-    if apart := [str(seat) for seat, view in state.sentinels.items() if view.at not in beside]:
-        wanted = ", ".join(host_port(*at) for at in beside)
-        text = f"Sentinels run at {', '.join(apart)}; wanted each beside a server: {wanted}"
-        raise PlanError("adopt-layout", text, hint="move them, or add a replica beside each; then adopt again")
+    _refuse_sentinel_ports(state)
+
+
+def _refuse_sentinel_ports(state: State) -> None:
+    """Each Sentinel needs a seat: that of a server, or one of its own."""
+    servers = {view.at for view in state.servers.values()}
+    addresses = {address for address, _ in servers}
+    seats = {(view.at[0], view.at[1] - PORT_DISTANCE): seat for seat, view in state.sentinels.items()}
+    alone = [at for at in seats if at[0] not in addresses]
+    last_ports = dict(sorted(servers))
+    third = {(address, port + 1) for address, port in last_ports.items() if len(servers) == 2 and not alone}
+    fitting = servers | third | {at for at in alone if at[1] == alone[0][1] > 0}
+    if apart := [str(seat) for at, seat in seats.items() if at not in fitting]:
+        wanted = ", ".join(host_port(address, port + PORT_DISTANCE) for address, port in sorted(servers))
+        text = (
+            f"Sentinels run at {', '.join(apart)}; wanted each beside a server ({wanted}), "
+            f"or alone on a host, all on one port above {PORT_DISTANCE}"
+        )
+        raise PlanError("adopt-layout", text, hint="move them to these ports, one at a time; then adopt again")
 
 
 def _hosts(state: State) -> tuple[HostSpec, ...]:
-    """One host for each address. Servers with a Sentinel come first, because a spec puts Sentinels on its first servers."""
+    """One host for each address, in the order that gives the Sentinels their present seats.
+
+    A spec puts Sentinels on its first servers. With two servers, the last host has two of them.
+    """
     watching = {(view.at[0], view.at[1] - PORT_DISTANCE) for view in state.sentinels.values()}
+    servers = [view.at for view in state.servers.values()]
+    serverless = dict(sorted(watching - {*servers}))
     ports: dict[str, list[int]] = {}
-    for address, port in sorted((view.at for view in state.servers.values()), key=lambda at: at not in watching):
+    for address, port in sorted(servers, key=lambda at: (at not in watching, at[0] in serverless)):
         ports.setdefault(address, []).append(port)
-    return tuple(HostSpec(f"h{n}", address, tuple(ports[address])) for n, address in enumerate(ports, 1))
+    return tuple(
+        HostSpec(
+            f"h{n}",
+            address,
+            tuple(ports.get(address, ())),
+            serverless_ports=() if address in ports else (serverless[address],),
+        )
+        for n, address in enumerate({**ports, **serverless}, 1)
+    )
 
 
 def _with_new_hosts(state: State) -> tuple[HostSpec, ...]:
-    """The new hosts have example addresses."""
-    ((address, port),) = (view.at for view in state.servers.values())
+    """The new hosts have placeholders for their addresses."""
+    (address, port), *others = (view.at for view in state.servers.values())
+    if others or state.sentinels:
+        text = f"{host_port(address, port)} has replicas or Sentinels; --add-sentinels is for a single server"
+        raise PlanError("adopt-layout", text, hint="adopt it without that option")
     ip = ip_address(address)
     if ip.is_loopback:
         text = f"{host_port(address, port)} is a standalone server on loopback; wanted an address that new hosts reach"
         raise PlanError("adopt-layout", text, hint="name it by its address in your network")
-    example = "192.0.2." if ip.version == 4 else "2001:db8::"
-    new = (HostSpec(f"new{n}", f"{example}{n}", (port,)) for n in (1, 2, 3))
+    new = (HostSpec(name, placeholders[ip.version == 6], (port,)) for name, placeholders in PLACEHOLDERS.items())
     return (*new, HostSpec("old", address, (port,)))
 
 

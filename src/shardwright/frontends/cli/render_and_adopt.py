@@ -48,6 +48,9 @@ def render(environment: str, host: str | None, out: Path | None) -> None:
 @click.option("--name", default="adopted", show_default=True, help="Name of the environment and the cluster.")
 @click.option("--directory", type=click.Path(file_okay=False, path_type=Path), default=Path("inventories"))
 @click.option("--force", is_flag=True, help="Overwrite an existing environment.")
+@click.option(
+    "--add-sentinels", is_flag=True, help="For a single server: add three new hosts with replicas and Sentinels."
+)
 @click.option("--namespace", default="", help="On Kubernetes: namespace of the pods.")
 @click.option("--context", default="", help="On Kubernetes: context of the kubeconfig.")
 @exits_with_code
@@ -58,12 +61,13 @@ def adopt(
     name: str,
     directory: Path,
     force: bool,
+    add_sentinels: bool,
     namespace: str,
     context: str,
 ) -> None:
     """Write a cluster.yml for a running cluster. Change nothing on its servers.
 
-    Name any of its nodes, a Sentinel, a standalone server, or the labels of its pods on Kubernetes.
+    Name any of its nodes, a Sentinel, a server without Sentinels, or the labels of its pods on Kubernetes.
     """
     from shardwright.app.adopt.cluster import PasswordSource, adopt_environment, adoption_text
 
@@ -82,6 +86,14 @@ def adopt(
             context=context,
         )
     else:
-        done = adopt_environment(address, directory=directory, name=name, source=source, env=os.environ, force=force)
+        done = adopt_environment(
+            address,
+            directory=directory,
+            name=name,
+            source=source,
+            env=os.environ,
+            force=force,
+            add_sentinels=add_sentinels,
+        )
         lines = adoption_text(done)
     click.echo("\n".join(lines))

@@ -30,6 +30,8 @@ class AdoptedSettings:
 def adopted_settings(views: Mapping[Seat, ServerFacts], own: Collection[str]) -> AdoptedSettings:
     """Read the settings of one server or more. `own` names those for which the mode has its own defaults."""
     changed = {directive.name for view in views.values() for directive, _ in undeclared(view)}
+    if all(view.settings.get("cluster-enabled") == "no" for view in views.values()):
+        changed = {name for name in changed if not name.startswith("cluster-")}  # they have no effect there
     written: dict[str, str] = {}
     findings: list[Finding] = []
     for name in sorted({*changed, *_KEPT, *own}):
