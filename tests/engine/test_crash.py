@@ -96,7 +96,7 @@ def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, bi
         assert made.lost() == 0
 
 
-@releases("redis-7.0", "valkey-8.1", "redis-8.8", long=("valkey-9.1", "redis-8.0"))
+@releases("valkey-8.1", "redis-8.8", long=("redis-7.0", "valkey-9.1", "redis-8.0"))
 def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: Path, binary: Path) -> None:
     """It owns no slot yet, but it has keys. It has two replicas: on Redis, one of them still follows it afterwards."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
@@ -251,7 +251,7 @@ def test_a_primary_without_a_replica_starts_with_what_its_disk_has(tmp_path: Pat
         assert (made.lost(), made.role(0), made.role(1)) == (0, "master", "master")
 
 
-@releases("valkey-9.1", "valkey-8.1")
+@releases("valkey-9.1", long=("valkey-8.1",))
 @pytest.mark.parametrize("case", ["after a stop", "after an early crash", "replicas of each other"])
 def test_a_server_starts_although_it_saved_two_ids_for_a_shard(tmp_path: Path, binary: Path, case: str) -> None:
     """Servers write such a nodes.conf while gossip is under way. Valkey 8.1.1 crashes when it reads one."""

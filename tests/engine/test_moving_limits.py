@@ -36,7 +36,7 @@ from shardwright.modes.cluster.control.converge import converge
 pytestmark = pytest.mark.engine
 
 
-@releases("valkey-9.1", "redis-8.0", long=("redis-8.8",))
+@releases("redis-8.0", long=("valkey-9.1", "redis-8.8"))
 def test_a_move_under_a_limit_takes_as_long_as_its_bytes_ask_for(tmp_path: Path, binary: Path) -> None:
     """About 3 MB move at 1 MB a second, where they take a fraction of one without a limit."""
     with formed(tmp_path, 6, binary=binary) as made:
@@ -55,6 +55,7 @@ def test_a_move_under_a_limit_takes_as_long_as_its_bytes_ask_for(tmp_path: Path,
             assert {key: client.strlen(key) for key in values} == values
 
 
+@pytest.mark.long
 @releases("valkey-8.1")
 def test_large_keys_of_one_slot_go_one_at_a_time_among_many_small_ones(tmp_path: Path, binary: Path) -> None:
     with formed(tmp_path, 6, binary=binary) as made:
@@ -79,9 +80,9 @@ def test_large_keys_of_one_slot_go_one_at_a_time_among_many_small_ones(tmp_path:
     ("binary", "end"),
     [
         pytest.param(("valkey", "9.1"), "source", id="valkey-9.1-source"),
-        pytest.param(("valkey", "9.1"), "target", id="valkey-9.1-target"),
-        pytest.param(("valkey", "8.1"), "target", id="valkey-8.1-target"),
-        pytest.param(("redis", "8.0"), "source", id="redis-8.0-source"),
+        pytest.param(("valkey", "9.1"), "target", id="valkey-9.1-target", marks=pytest.mark.long),
+        pytest.param(("valkey", "8.1"), "target", id="valkey-8.1-target", marks=pytest.mark.long),
+        pytest.param(("redis", "8.0"), "source", id="redis-8.0-source", marks=pytest.mark.long),
         pytest.param(("redis", "7.0"), "target", id="redis-7.0-target"),
     ],
     indirect=["binary"],

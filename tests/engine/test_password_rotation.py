@@ -12,7 +12,7 @@ import redis
 from tests.kit.clusters import Lab, assert_proved, client, codes, fill, found, lab
 from tests.kit.environments import logs_in
 from tests.kit.login_writer import knocking
-from tests.kit.releases import each_release, releases
+from tests.kit.releases import each_release, newest_valkey, releases
 from tests.kit.servers import LocalAddresses, Server
 
 from shardwright.adapters.clock import RealClock
@@ -110,7 +110,7 @@ def test_no_login_is_refused_while_its_password_is_valid(tmp_path: Path, binary:
         assert_proved(made)
 
 
-@releases("redis-7.0", "valkey-9.1")
+@releases("redis-7.0", long=("valkey-9.1",))
 def test_a_server_with_the_old_file_comes_back_with_the_next_run(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, binary=binary, password=OLD) as made:
         assert deploy(made, Security(Secret(OLD)))[0].healthy
@@ -127,7 +127,7 @@ def test_a_server_with_the_old_file_comes_back_with_the_next_run(tmp_path: Path,
         assert lost(made, pairs) == []
 
 
-@each_release
+@newest_valkey
 def test_an_open_cluster_is_closed_at_the_end(tmp_path: Path, binary: Path) -> None:
     """Clients without a password write until the end; those with the user's name and the new one all the time."""
     with lab(tmp_path, binary=binary, settings=SETTINGS) as made:

@@ -16,7 +16,7 @@ from tests.kit.environments import CANARY, client
 from tests.kit.hints import advised
 from tests.kit.local_cluster import claimed
 from tests.kit.ports import block
-from tests.kit.releases import each_release, release_or_skip
+from tests.kit.releases import each_release, newest_valkey, release_or_skip
 from tests.kit.servers import LocalAddresses, Servers
 from tests.kit.waiting import wait_for
 
@@ -148,7 +148,7 @@ def test_a_newer_replica_is_equal_although_it_stores_and_prints_values_different
         assert pair.compare().code == "replica-equal"
 
 
-@each_release
+@newest_valkey
 def test_writes_expiry_and_eviction_are_no_differences(tmp_path, binary):
     with pair_of(tmp_path, binary, binary) as pair, ThreadPoolExecutor(1) as pool:
         pair.primary.config_set("maxmemory-policy", "volatile-random")

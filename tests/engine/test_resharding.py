@@ -78,7 +78,7 @@ def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) 
         assert_alone_and_empty(made, (6, 7))
 
 
-@releases("valkey-9.1", "redis-8.0", long=("redis-8.8",))
+@releases("valkey-9.1", long=("redis-8.0", "redis-8.8"))
 def test_a_replica_that_became_a_primary_starts_again_with_its_own_keys_alone(tmp_path: Path, binary: Path) -> None:
     """A reset empties the memory of a replica, and not its append-only file."""
     with formed(tmp_path, 6, binary=binary, settings={"appendonly": "yes"}) as made:
@@ -197,8 +197,8 @@ def test_an_atomic_move_that_was_left_running_is_waited_for(tmp_path: Path) -> N
     ("binary", "end"),
     [
         pytest.param(("valkey", "9.1"), "source", id="valkey-9.1-source"),
-        pytest.param(("valkey", "9.1"), "target", id="valkey-9.1-target"),
-        pytest.param(("valkey", "8.1"), "source", id="valkey-8.1-source"),
+        pytest.param(("valkey", "9.1"), "target", id="valkey-9.1-target", marks=pytest.mark.long),
+        pytest.param(("valkey", "8.1"), "source", id="valkey-8.1-source", marks=pytest.mark.long),
         pytest.param(("redis", "8.0"), "target", id="redis-8.0-target"),
     ],
     indirect=["binary"],
@@ -223,7 +223,7 @@ def test_an_end_that_is_killed_during_a_move_and_comes_back(tmp_path: Path, bina
         assert_no_slot_is_open(made)
 
 
-@releases("redis-7.0", "valkey-8.1")
+@releases("valkey-8.1", long=("redis-7.0",))
 def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: Path, binary: Path) -> None:
     """The replica has the keys that had come; the mark of their slot it has from Valkey alone."""
     with formed(tmp_path, 6, binary=binary, settings={"appendonly": "yes"}, timeout=SHORT) as made:
@@ -279,7 +279,7 @@ def test_a_key_on_both_nodes_stops_its_slot_and_is_reported(tmp_path: Path, bina
         one.close()
 
 
-@releases("redis-7.0", "valkey-9.1", long=("redis-8.8",))
+@releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))
 def test_another_machine_takes_the_place_of_a_dead_one(tmp_path: Path, binary: Path) -> None:
     with formed(tmp_path, 7, binary=binary, timeout=SHORT) as made:
         pairs = fill(made)
@@ -331,7 +331,7 @@ def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
         assert_alone_and_empty(made, (dead,))
 
 
-@releases("redis-7.0", "valkey-9.1", long=("redis-8.8",))
+@releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))
 def test_a_lost_shard_is_given_up_only_with_consent(tmp_path: Path, binary: Path) -> None:
     with formed(tmp_path, 8, binary=binary, settings={"cluster-require-full-coverage": "no"}, timeout=SHORT) as made:
         pairs = fill(made)

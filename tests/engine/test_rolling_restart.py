@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.clusters import FAST, Lab, assert_kept, assert_proved, client, fill, lab, nodes_of
-from tests.kit.releases import each_release, release_or_skip
+from tests.kit.releases import newest_valkey, release_or_skip
 from tests.kit.servers import Server
 from tests.kit.servers_supervisor import ServersSupervisor
 from tests.kit.transports import Death
@@ -70,7 +70,7 @@ def lost(made: Lab, told: Told) -> list[str]:
     return told.misread
 
 
-@each_release
+@newest_valkey
 def test_a_setting_that_is_read_at_the_start(tmp_path: Path, binary: Path) -> None:
     """Killed between a failover and the restart that it was for, then run again."""
     with running(tmp_path, binary) as made:
@@ -116,7 +116,7 @@ def test_settings_that_the_data_do_not_fit_stop_one_server_only(tmp_path: Path) 
     ("old", "new"),
     [
         pytest.param(("redis", "7.0"), ("valkey", "9.1"), id="redis-7.0-to-valkey-9.1"),
-        pytest.param(("redis", "7.0"), ("valkey", "8.1"), id="redis-7.0-to-valkey-8.1"),
+        pytest.param(("redis", "7.0"), ("valkey", "8.1"), id="redis-7.0-to-valkey-8.1", marks=pytest.mark.long),
         pytest.param(("redis", "7.0"), ("redis", "8.0"), id="redis-7.0-to-8.0"),
         pytest.param(("redis", "7.0"), ("redis", "8.8"), id="redis-7.0-to-8.8", marks=pytest.mark.long),
         pytest.param(("redis", "8.0"), ("redis", "8.8"), id="redis-8.0-to-8.8", marks=pytest.mark.long),

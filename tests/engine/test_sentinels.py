@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.environments import logs_in
-from tests.kit.releases import each_release, release_or_skip, releases
+from tests.kit.releases import each_release, oldest_redis, release_or_skip, releases
 from tests.kit.sentinels import FAILOVER_LIMIT, NEXT, OPTIONS, PASSWORD, WORDS, Machine, machine_in
 from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
@@ -74,7 +74,7 @@ def reply_to_info(server: redis.Redis) -> str:
         return str(error)
 
 
-@each_release
+@oldest_redis
 def test_the_primary_is_moved_under_a_writer_without_a_lost_write(machine: Machine) -> None:
     machine.start()
     machine.deploy()
@@ -92,7 +92,7 @@ def test_the_primary_is_moved_under_a_writer_without_a_lost_write(machine: Machi
     ] * 3
 
 
-@releases("redis-7.0", "valkey-8.1")
+@releases("redis-7.0", long=("valkey-8.1",))
 def test_a_new_engine_and_new_settings_reach_all_under_a_writer(machine: Machine) -> None:
     machine.start()
     machine.deploy()
@@ -137,7 +137,7 @@ def test_replicas_and_sentinels_are_added_and_removed(machine: Machine) -> None:
         assert len(machine.at(port).sentinel_slaves("cache")) == 2
 
 
-@releases("valkey-9.1", "redis-7.0")
+@releases("valkey-9.1", long=("redis-7.0",))
 def test_a_new_password_is_used_by_all_before_the_old_one_is_refused(machine: Machine) -> None:
     machine.start()
     machine.deploy()

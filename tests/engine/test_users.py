@@ -14,7 +14,7 @@ from redis.retry import Retry
 from tests.kit.clusters import Lab, codes, fail_over, found, lab
 from tests.kit.environments import logs_in
 from tests.kit.login_writer import knocking
-from tests.kit.releases import each_release, releases
+from tests.kit.releases import newest_valkey, oldest_redis, releases
 from tests.kit.servers import LocalAddresses
 from tests.kit.waiting import wait_for
 
@@ -100,7 +100,7 @@ def copies(made: Lab) -> list[tuple[int, int]]:
     return [(info["sync_full"], info["sync_partial_ok"]) for info in told]
 
 
-@each_release
+@newest_valkey
 @pytest.mark.parametrize("before", [FIRST, None])
 def test_users_replace_the_one_password_and_nobody_is_refused_until_the_end(
     tmp_path: Path, binary: Path, before: str | None
@@ -135,7 +135,7 @@ def test_users_replace_the_one_password_and_nobody_is_refused_until_the_end(
         wait_for(lambda: links(made) == {"up"}, "replicas follow their new primary by the new login")
 
 
-@each_release
+@oldest_redis
 def test_each_user_gets_another_password_without_a_refused_login(tmp_path: Path, binary: Path) -> None:
     """`min-replicas-to-write`: a link that breaks would refuse writes."""
     with lab(tmp_path, binary=binary, password=FIRST, settings={"min-replicas-to-write": "1"}) as made:
@@ -166,7 +166,7 @@ def test_each_user_gets_another_password_without_a_refused_login(tmp_path: Path,
                 assert logs_in("127.0.0.1", port, f"{NEW} {name}", name)
 
 
-@each_release
+@newest_valkey
 def test_default_is_limited_without_breaking_the_links_of_replicas(tmp_path: Path, binary: Path) -> None:
     """They logged in as `default`."""
     with lab(tmp_path, binary=binary, password=FIRST) as made:

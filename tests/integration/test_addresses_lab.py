@@ -120,6 +120,7 @@ def formed(project, count, replicas=0):
             cluster.set(key, value)
 
 
+@pytest.mark.long
 def test_a_cluster_behind_nat_forms_grows_and_follows_a_name(lab, tmp_path):
     project = Cluster(tmp_path, lab, 4)
     with project.dns:

@@ -227,6 +227,7 @@ class TestOneAfterTheOther:
         assert [r["verdict"] for r in records] == ["proved", "proved", "refused", "proved"]
         assert any("start node:6379" in str(r) for r in records[:1])
 
+    @pytest.mark.long
     def test_a_server_that_was_stopped_is_started_and_nothing_else(self, pair: Pair) -> None:
         pair.by_pyinfra.exec("systemctl stop shardwright-trial@6381")
         result = pair.ansible.play()
@@ -235,6 +236,7 @@ class TestOneAfterTheOther:
             str({"host": "node", "change": "start node:6381"})
         ]
 
+    @pytest.mark.long
     def test_verifying_alone_changes_nothing_and_sees_a_server_that_is_down(self, pair: Pair) -> None:
         proved = pair.ansible.play(playbook="shardwright.deploy.verify")
         assert proved.changed_nothing, proved
@@ -265,6 +267,7 @@ class TestOneAfterTheOther:
         assert pair.by_pyinfra.exec(asked).stdout == before
         assert {settings_of(pair.by_pyinfra, port)["maxmemory"] for port in PORTS} == {str(64 << 20)}
 
+    @pytest.mark.long
     def test_an_own_project_with_vault_and_a_become_password_restarts_and_removes(self, pair: Pair) -> None:
         """The spec names no login, and servers are reached through ssh: only Ansible's connection can do that."""
         host, project = pair.by_pyinfra, pair.ansible
@@ -359,6 +362,7 @@ class TestFailures:
         asked = "ls -d /opt/shardwright /etc/shardwright /var/lib/shardwright/* 2>/dev/null; true"
         return all(not h.exec(asked).stdout.strip() for h in hosts)
 
+    @pytest.mark.long
     def test_each_failure_has_its_code_and_can_be_repaired(self, lab: Lab, two: tuple[Played, list[LabHost]]) -> None:
         cluster, hosts = two
         hosts[1].exec("rm -f /etc/sudoers.d/deploy; sed -i '/^deploy/d; /^%sudo/d' /etc/sudoers")

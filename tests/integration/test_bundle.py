@@ -475,6 +475,7 @@ def test_a_prefix_that_does_not_fit_is_refused(debian: Path, tmp_path: Path) -> 
     assert not site.current.is_symlink()
 
 
+@pytest.mark.long
 def test_a_long_prefix_that_fits_works(debian: Path, tmp_path: Path) -> None:
     room = 200 - len(str(tmp_path)) - len("/prefix/valkey-8.1.1-00000000/lib/ld-linux-x86-64.so.2")
     site = Site(tmp_path / ("y" * room), facts_of(debian))
@@ -509,6 +510,7 @@ def test_packages_that_debians_keyring_does_not_vouch_for_are_refused(tmp_path: 
     assert list(tmp_path.glob("*.tar.gz")) == []
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("archive_needed")
 def test_a_suite_that_is_not_there_and_a_version_that_is_not_there_are_named(debian: Path, tmp_path: Path) -> None:
     with pytest.raises(ApplyError, match="bundle-no-suite"):
@@ -542,6 +544,7 @@ class Tampering(BaseHTTPRequestHandler):
         """Silent."""
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("archive_needed", "debian")
 def test_a_package_changed_on_the_way_is_refused(tmp_path: Path) -> None:
     Tampering.upstream = own_mirrors().main
@@ -558,6 +561,7 @@ def test_a_package_changed_on_the_way_is_refused(tmp_path: Path) -> None:
     assert list(tmp_path.glob("*.tar.gz")) == []
 
 
+@pytest.mark.long
 def test_a_mirror_that_does_not_answer_is_named(tmp_path: Path) -> None:
     if shutil.which("apt-get") is None:
         pytest.skip("apt-get is not installed")

@@ -173,6 +173,7 @@ def deployed(directory: Path, shape: Shape) -> Iterator[Site]:
             site.end()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", SHAPES)
 def test_deploy_crash_handover_and_renewal(tmp_path: Path, shape: Shape) -> None:
     with deployed(tmp_path, shape) as site:

@@ -89,6 +89,7 @@ class Runner:
         return result
 
 
+@pytest.mark.long
 def test_both_examples_deploy_with_the_ca_as_a_secret(lab, tmp_path):
     (host,) = lab.fresh(1)
     project, home = tmp_path / "project", tmp_path / "laptop"

@@ -72,6 +72,7 @@ def test_a_replaced_program_is_rolled_out_and_an_older_one_is_refused(local):
     assert local.pids() == pids
 
 
+@pytest.mark.long
 @pytest.mark.engine
 def test_a_removed_setting_gets_its_default_in_the_same_deploy_and_is_no_drift(local):
     link = local.directory / "redis-server"

@@ -164,6 +164,7 @@ def has_failed_over(client, heir):
     return heir in owners and cluster_info(client)["cluster_state"] == "ok"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", [pytest.param(FORMS[0], marks=pytest.mark.long), FORMS[1]])
 def test_sentinels_before_and_after_a_failover(tmp_path, form):
     with deployed(tmp_path, form, sentinels=True) as site:

@@ -44,7 +44,7 @@ def sudo_calls(host: LabHost) -> int:
     return int(said.strip() or 0)
 
 
-@pytest.mark.parametrize("name", ENGINES)
+@pytest.mark.parametrize("name", [pytest.param(n, marks=[pytest.mark.long] * (n == "valkey")) for n in ENGINES])
 def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> None:
     engine, more, version = ENGINES[name]
     secret = tmp_path / "metrics.secret"
@@ -108,6 +108,7 @@ def raw_info(host: LabHost) -> str:
     return "\n".join(f"{k}:{v}" for k, v in info.items())
 
 
+@pytest.mark.long
 def test_a_host_that_is_down_stops_the_run_before_any_change(lab: Lab, three: Deployed) -> None:
     lab.stop("h2")
     result = three.run()
@@ -128,6 +129,7 @@ def test_a_host_with_another_key_is_refused(lab: Lab, three: Deployed) -> None:
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_a_host_without_a_known_key_is_refused(three: Deployed) -> None:
     lines = three.hosts[0].known_hosts.read_text().splitlines()
     fewer = three.directory / "known_hosts"
@@ -145,6 +147,7 @@ def test_a_host_without_a_known_key_is_refused(three: Deployed) -> None:
     assert three.untouched()
 
 
+@pytest.mark.long
 def test_a_user_without_sudo_is_told_the_rule(three: Deployed) -> None:
     """On a host like any other, and on the first, which has the lock and is asked for it before any is looked at."""
     one = three.hosts[1]
@@ -176,6 +179,7 @@ def test_hosts_that_are_mixed_up_are_told_before_anything_is_written(three: Depl
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_a_limit_that_matches_no_host_is_no_green_run(three: Deployed) -> None:
     for words in (("--limit", "h1,h2"), ("--limit", "h1", "--limit", "h9")):
         refused = three.run("verify", *words)
@@ -220,6 +224,7 @@ def test_a_full_disk_is_named_and_repaired(lab: Lab, three: Deployed) -> None:
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_a_read_only_disk_is_named(lab: Lab, three: Deployed) -> None:
     lab.faults.mount_disk(three.hosts[0], "/var/lib/shardwright", 256)
     lab.faults.read_only(three.hosts[0], "/var/lib/shardwright", True)
@@ -228,6 +233,7 @@ def test_a_read_only_disk_is_named(lab: Lab, three: Deployed) -> None:
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_a_file_that_cannot_be_replaced_stops_all_at_the_barrier(three: Deployed) -> None:
     """`chattr +i` is not to be had on every file system; a directory in the file's place is."""
     three.hosts[1].exec(["mkdir", "-p", "/etc/shardwright/trial/6379.conf/x"])
@@ -267,6 +273,7 @@ class TestPackages:
     def redis(self, lab: Lab, tmp_path: Path) -> Deployed:
         return Deployed(tmp_path, lab.fresh(3), "redis")
 
+    @pytest.mark.long
     def test_a_held_lock_is_waited_for_and_named(self, lab: Lab, redis: Deployed) -> None:
         holder = lab.faults.hold_apt_lock(redis.hosts[1])
         result = redis.run("cluster", "--data", "apt_lock_wait=3")
@@ -292,6 +299,7 @@ class TestPackages:
             ).stdout
             assert left.strip() == ""
 
+    @pytest.mark.long
     def test_a_version_that_is_not_offered_installs_nothing(self, redis: Deployed) -> None:
         redis.write(redis.spec('{product: redis, version: "8.0"}'))
         explained(redis.run(), 4, "engine-not-offered", "apt offers redis-server 5:7.0.15", "8.0", "apt-cache policy")
@@ -385,6 +393,7 @@ def test_the_files_of_a_host_say_nothing_to_its_other_users(three: Deployed) -> 
         assert "Permission denied" in host.ssh(f"cat {holders[0]}", check=False).stderr
 
 
+@pytest.mark.long
 def test_a_bus_port_closed_one_way_is_named_by_pair(lab: Lab, three: Deployed) -> None:
     one, two, _ = three.hosts
     lab.faults.block_port(two, 16379, one)
@@ -401,6 +410,7 @@ def test_a_bus_port_closed_one_way_is_named_by_pair(lab: Lab, three: Deployed) -
     wait_for(lambda: three.run("verify").proved, limit=90)
 
 
+@pytest.mark.long
 def test_through_a_jump_host_that_is_a_member_and_with_keys_of_hosts_that_are_new(three: Deployed) -> None:
     """By pyinfra's connections, and by those of the command line: key, user and known_hosts go for the jump host, too."""
     gate, *rest = three.hosts
@@ -419,6 +429,7 @@ def test_through_a_jump_host_that_is_a_member_and_with_keys_of_hosts_that_are_ne
         assert len([line for line in said.splitlines() if f"from {gate.address} " not in line]) == 0
 
 
+@pytest.mark.long
 def test_logins_that_greet_use_csh_and_allow_one_session(three: Deployed) -> None:
     """On the host with the lock, on another, and from a first deploy to a run of the command line by ssh of its own."""
     first, second, third = three.hosts
@@ -515,6 +526,7 @@ def test_packets_that_are_lost_end_in_a_proof_or_in_names(lab: Lab, tmp_path: Pa
     assert made.run("verify").proved
 
 
+@pytest.mark.long
 def test_a_disk_that_fills_under_running_servers_changes_and_restarts_nothing(lab: Lab, three: Deployed) -> None:
     two = three.hosts[1]
     lab.faults.mount_disk(two, "/var/lib/shardwright", 256)
@@ -540,6 +552,7 @@ def test_a_disk_that_fills_under_running_servers_changes_and_restarts_nothing(la
     assert two.exec("systemctl show -p MainPID --value shardwright-trial@6379").stdout == pid
 
 
+@pytest.mark.long
 def test_runs_over_ssh_exclude_one_another_whatever_their_limits(lab: Lab, three: Deployed) -> None:
     assert three.run().proved
     three.write(three.spec("bundled", "settings: {timeout: 7}"))

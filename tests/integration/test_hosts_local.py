@@ -195,7 +195,15 @@ def reads(server: redis.Redis, key: str) -> object:
         return None
 
 
-@pytest.mark.parametrize("moment", ["Install engine", "Write files", "Start services", "Start services: done"])
+@pytest.mark.parametrize(
+    "moment",
+    [
+        pytest.param("Install engine", marks=pytest.mark.long),
+        "Write files",
+        "Start services",
+        pytest.param("Start services: done", marks=pytest.mark.long),
+    ],
+)
 def test_killed_at_any_stage_and_run_again(local: Local, moment: str) -> None:
     """The lock of the killed run is free at once."""
     process = local.start()
@@ -345,6 +353,7 @@ def test_old_versions_are_pruned_and_none_that_is_used(local: Local) -> None:
     assert local.run().changed_nothing
 
 
+@pytest.mark.long
 def test_a_plan_that_was_read_is_deployed_once(local: Local) -> None:
     assert local.run().proved
     local.write(local.spec("settings: {maxmemory: 64mb}"))
@@ -418,6 +427,7 @@ def lost(local: Local, told: Told) -> list[str]:
         return [key for key, value in told.acknowledged.items() if whole.get(key) != value]
 
 
+@pytest.mark.long
 def test_live_settings_change_and_return_to_defaults_without_a_restart(local: Local) -> None:
     assert local.run().proved
     before = local.pids()
@@ -475,7 +485,7 @@ def assert_stored(local: Local) -> None:
     assert [str(n) in values for n, values in enumerate(found)] == [True] * 300
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.long)])
 def test_an_interrupted_run_says_so_and_goes_on_next_time(local: Local, number: signal.Signals) -> None:
     process = local.start()
     assert process.stderr is not None
@@ -766,6 +776,7 @@ def cut_snapshot(data: Path) -> Path:
     return file
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kept", "damage", "role", "words"),
     [

@@ -64,6 +64,7 @@ def has_files(host, cluster):
     return bool(host.exec(["sh", "-c", f"ls -d /etc/shardwright/{cluster} 2>/dev/null; true"]).stdout.strip())
 
 
+@pytest.mark.long
 def test_a_cluster_from_an_ansible_inventory(lab, tmp_path):
     first, *hosts = lab.fresh(4)
     project = Project(tmp_path, "cache", "hosts.ini", "settings: {cluster-node-timeout: 2000}")
@@ -95,6 +96,7 @@ def test_a_cluster_from_an_ansible_inventory(lab, tmp_path):
     assert picture(hosts[1]).keys() == before.keys()
 
 
+@pytest.mark.long
 def test_sentinels_from_a_pyinfra_inventory(lab, tmp_path):
     first, *hosts = lab.fresh(4)
     more = "mode: sentinel\nport: 6400\nsentinel: {down_after: 2}\nsettings: {repl-timeout: 25}\n"

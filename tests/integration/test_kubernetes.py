@@ -205,6 +205,7 @@ def test_a_setting_that_would_harm_data_or_clients_is_refused_before_it_is_writt
     assert pods.written() == before
 
 
+@pytest.mark.long
 def test_a_drill_deletes_a_primary_by_force_and_proves_the_cluster_again(pods: Pods) -> None:
     old = pods.uids()
     code, said = pods.run("drill", "--data", "confirm_drill=cache")
@@ -212,6 +213,7 @@ def test_a_drill_deletes_a_primary_by_force_and_proves_the_cluster_again(pods: P
     assert (len(old - pods.uids()), pods.whole()) == (1, True)
 
 
+@pytest.mark.long
 def test_a_service_that_was_deleted_is_made_again_and_its_pod_is_reached(pods: Pods) -> None:
     """It has another address then, which the server has to announce. All servers restart in the same deploy: they still have
     the setting of an earlier test."""
@@ -284,6 +286,7 @@ def test_a_removal_keeps_the_volumes_and_a_later_deploy_finds_the_data(pods: Pod
         assert [client.get(f"left{n}") for n in range(100)] == [str(n).encode() for n in range(100)]
 
 
+@pytest.mark.long
 def test_users_replace_the_one_password_and_outlive_a_restart(pods: Pods) -> None:
     """All servers end right after the deploy, before the kubelet would look at the changed Secret by itself."""
     for name, word in WORDS.items():
@@ -340,6 +343,7 @@ def answers(pods: Pods, pod: str) -> list[str]:
         return []
 
 
+@pytest.mark.long
 def test_pods_take_tls_from_a_secret_and_load_a_renewed_one(pods: Pods) -> None:
     """The Secret has the fields that cert-manager writes. Servers keep running when it changes."""
     path = "--output=jsonpath={.items[0].spec.resources.requests.storage}"

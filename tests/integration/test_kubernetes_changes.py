@@ -101,6 +101,7 @@ def test_what_keeps_a_deploy_out_is_named_before_anything_is_written(environment
         assert not [name for name in pods.written() if "cache" in name]
 
 
+@pytest.mark.long
 def test_drift_and_status_say_what_others_did_and_why_a_pod_is_missing(pods: Pods) -> None:
     code, said = pods.run("drift")
     assert code == 0, said

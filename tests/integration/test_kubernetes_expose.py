@@ -157,6 +157,7 @@ def listed(outside: Outside, connect) -> set[str]:
     return outside.run(look)
 
 
+@pytest.mark.long
 def test_a_client_outside_writes_through_a_failover_and_a_resharding(outside: Outside) -> None:
     pods, exposed = outside.pods, expose(sourceRanges=both_machines(outside))
     pods.write(exposed)

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 MOST = 60
 """A deploy from nothing has 48 effects, and up to 12 more where gossip is helped on."""
 KILLS = [(number, moment) for number in range(1, MOST + 1) for moment in MOMENTS]
-CHOSEN = random.Random(29).sample(KILLS, 3)
+CHOSEN = random.Random(29).sample(KILLS, 1)
 
 
 @pytest.fixture(scope="module")

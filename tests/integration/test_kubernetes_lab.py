@@ -73,6 +73,7 @@ def test_the_bundled_engine_reaches_nodes_by_ssh_and_runs_without_a_registry(
         assert client.cluster_info()["cluster_slots_ok"] == "16384"
 
 
+@pytest.mark.long
 def test_a_lab_killed_half_made_is_removed_without_a_trace() -> None:
     if reason := KubernetesLab.available():
         pytest.skip(reason)

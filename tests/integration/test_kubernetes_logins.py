@@ -70,6 +70,7 @@ def test_an_administrator_has_only_the_rights_of_the_user_in_as(pods):
     assert (code, "StatefulSet" in said) == (0, True), said
 
 
+@pytest.mark.long
 def test_a_pod_deploys_with_its_service_account(pods, tool_image):
     """It has no kubeconfig and names no namespace. Only /tmp is writable."""
     pods.write(SMALL, ("  kubeconfig: deployer.kubeconfig\n", ""), (f"  namespace: {pods.space}\n", ""))

@@ -68,6 +68,7 @@ def admitted(pods: Pods, port: int) -> set[str]:
     return {name for name, source in sources.items() if connects(policies, source, member, port)}
 
 
+@pytest.mark.long
 def test_a_new_user_gets_from_init_to_a_cluster_that_argo_cd_relabels(kubernetes, image, tmp_path) -> None:
     def types(line: str, wanted: int = 0) -> str:
         code, said = pods.types(f"export KUBECONFIG={kubernetes.kubeconfig}; {line}")

@@ -115,6 +115,7 @@ def test_a_second_deploy_writes_nothing_and_rendered_manifests_are_accepted(ha: 
     assert (code, "[pods-of-other-mode]" in said, ha.pods.written() == before) == (4, True, True), said
 
 
+@pytest.mark.long
 def test_exporters_report_what_servers_and_sentinels_say(ha: SentinelPods) -> None:
     primary, found = confirmed(ha, "scraped"), [*pages(ha.pods)]
     assert sorted("shard" in named for _, named, _ in found) == [False] * 3 + [True] * 3

@@ -101,6 +101,7 @@ def test_a_default_limit_that_is_too_low_is_refused_before_any_change(namespace:
     assert namespace.written().keys() == before.keys()
 
 
+@pytest.mark.long
 def test_an_injected_container_causes_no_restart_and_no_drift(pods: Pods) -> None:
     path = "--output=jsonpath={.items[*].spec.containers[0].name}"
     assert pods.kubectl("get", "pods", path).split() == ["proxy"] * 4
@@ -130,6 +131,7 @@ def test_a_preview_refuses_the_restarts_that_the_deploy_refuses(pods: Pods) -> N
     assert (refusal("--dry"), refusal(), pods.uids()) == ((0, []), (0, []), before)
 
 
+@pytest.mark.long
 def test_memory_is_judged_on_the_pods_and_a_kill_is_reported_after_the_restart(pods: Pods) -> None:
     name = "cache-shard-1-0"
     with pods.clients()[0] as client, suppress(redis.RedisError):

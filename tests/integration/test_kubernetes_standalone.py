@@ -29,6 +29,7 @@ def made(kubernetes: KubernetesCluster, tmp_path: Path) -> Iterator[SentinelPods
         yield made
 
 
+@pytest.mark.long
 def test_one_pod_gets_sentinels_with_consent_and_loses_no_write(made: SentinelPods) -> None:
     pods = made.pods
     pods.write(STANDALONE)

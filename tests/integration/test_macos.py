@@ -30,6 +30,7 @@ PROGRAMS = ("sh", "ssh", "git")
 """All that is on the PATH: macOS has no flock, timeout, setsid or sha256sum."""
 
 
+@pytest.mark.long
 def test_deploy_verify_and_backup(lab, tmp_path):
     hosts = lab.fresh(3)
     Deployed(tmp_path / "inventories/trial", hosts, "bundled")

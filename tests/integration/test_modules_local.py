@@ -122,6 +122,7 @@ def deployment(tmp_path: Path) -> Iterator[Deployment]:
         yield Deployment(local)
 
 
+@pytest.mark.long
 def test_a_server_starts_by_itself_after_a_postponed_removal_of_its_module(deployment: Deployment) -> None:
     deployment.shape(1, "mode: standalone")
     deployment.deploy(deployment.tally)

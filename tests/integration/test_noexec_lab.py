@@ -19,6 +19,7 @@ done
 """
 
 
+@pytest.mark.long
 def test_only_the_prefix_must_allow_programs(lab: Lab, tmp_path: Path) -> None:
     (host,) = lab.fresh(1)
     host.exec(HARDEN)

@@ -221,6 +221,7 @@ def test_the_command_line_reads_the_same_inventory(deployed):
     assert len(result.out.splitlines()) <= 20
 
 
+@pytest.mark.long
 def test_a_plan_fails_as_the_run_does_if_sudo_is_refused(deployed):
     plan, run = (deployed.type(f"shardwright {verb} cache.yml", SUDO_PASSWORD="wrong") for verb in ("plan", "deploy"))
     assert "[sudo-refused]" in plan.out
@@ -244,6 +245,7 @@ def test_a_limit_to_the_web_group_leaves_the_cluster_alone(deployed, changed):
     deployed.application().close()
 
 
+@pytest.mark.long
 def test_a_condition_that_is_false_on_all_hosts_skips_the_deploy(deployed, changed):
     deployed.write("never.py", IMPORTS + 'cluster("cache.yml", _if=lambda: False)\n')
     result = deployed.type("pyinfra -y inventory.py never.py")
@@ -259,6 +261,7 @@ def test_pyinfras_preview_names_each_host_that_would_change(deployed, changed):
     assert not changed()
 
 
+@pytest.mark.long
 def test_a_condition_that_is_false_on_one_host_leaves_its_files_alone(deployed):
     drifted = deployed.cache[:2]
     for host in drifted:
@@ -271,6 +274,7 @@ def test_a_condition_that_is_false_on_one_host_leaves_its_files_alone(deployed):
     assert result.code == 0
 
 
+@pytest.mark.long
 def test_a_web_host_that_is_down_does_not_stop_the_cluster(deployed, changed):
     deployed.write("plain.py", 'from pyinfra.operations import server\n\nserver.shell("true")\n')
     with deployed.without_ssh(deployed.web):

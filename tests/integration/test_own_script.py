@@ -263,6 +263,7 @@ def test_a_dry_run_only_warns_of_what_earlier_operations_may_change(bare):
     assert after.code == 0, after
 
 
+@pytest.mark.long
 def test_a_dry_run_only_warns_of_what_an_earlier_call_supplies(bare):
     alone = asking(bare, write(bare, "alone.py", 'backup(to="saved")\n'), "--dry")
     assert (error_codes(alone), alone.code) == (["slots-unsettled"], 4), alone
@@ -272,6 +273,7 @@ def test_a_dry_run_only_warns_of_what_an_earlier_call_supplies(bare):
     assert (after.code, answering(bare)) == (0, []), after
 
 
+@pytest.mark.long
 def test_a_dry_run_only_warns_of_a_backup_that_an_earlier_operation_may_fetch(bare):
     words = ("--dry", "--data", "from_backup=fetched")
     alone = asking(bare, "deploy.py", *words)
@@ -326,6 +328,7 @@ def test_a_pyinfra_without_a_private_hook_is_refused_before_any_host_is_contacte
     assert (result.code, answering(bare)) == (1, [])
 
 
+@pytest.mark.long
 def test_ignored_errors_are_shown_and_later_operations_see_them(running):
     script = (
         'cache = cluster(plan="missing.json", _ignore_errors=True)\nserver.shell("touch seen", _if=cache.did_error)\n'
@@ -336,6 +339,7 @@ def test_ignored_errors_are_shown_and_later_operations_see_them(running):
     assert result.code == 0, result
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["--dry", pytest.param("-y", marks=pytest.mark.long)])
 def test_an_exception_after_the_call_leaves_no_verdict(bare, mode):
     result = asking(bare, write(bare, "raises.py", 'cluster()\nraise ValueError("mine")\n'), mode)
@@ -396,6 +400,7 @@ run_ops(state)
     assert result.proved, result
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("inventory", ["both.py", pytest.param(OWN, marks=pytest.mark.long)])
 def test_two_clusters_on_the_same_host_are_both_deployed(running, tmp_path, inventory):
     with claimed(tmp_path) as second:

@@ -117,6 +117,7 @@ def play(made: Deployment, role: str, variable: str) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_the_roles_bring_sentinels_back_with_all_databases(tmp_path: Path) -> None:
     with block(3) as ports:
         made = Deployment(tmp_path, ports)

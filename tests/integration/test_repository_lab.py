@@ -96,6 +96,7 @@ def redis_site(site: Path, key: str) -> AptRepository:
     return AptRepository(site / "deb", "bookworm")
 
 
+@pytest.mark.long
 def test_redis_by_apt_is_planned_deployed_upgraded_and_removed(lab: Lab, tmp_path: Path, keys: list[Signer]) -> None:
     maker, site = keys[0], tmp_path / "site"
     repository = redis_site(site, maker.public)
@@ -141,6 +142,7 @@ def test_redis_by_apt_is_planned_deployed_upgraded_and_removed(lab: Lab, tmp_pat
     assert cluster.shell(f"grep -rlF {url} /etc; true") == ""
 
 
+@pytest.mark.long
 def test_the_plan_refuses_what_apt_could_not_install_safely(lab: Lab, tmp_path: Path, keys: list[Signer]) -> None:
     (maker, stranger), site = keys, tmp_path / "site"
     repository = redis_site(site, stranger.public)

@@ -98,6 +98,7 @@ def test_an_encrypted_backup_shrinks_to_three_shards_and_survives_a_crash(backup
     assert contents(local.ports[0], CANARY) == backups.contents
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("shards", "save", "files"), [(6, '["3600 1"]', 6), pytest.param(4, "[]", 0, marks=pytest.mark.long)]
 )
@@ -140,6 +141,7 @@ def test_keys_are_copied_if_no_server_has_room_for_a_whole_snapshot(backups: Bac
     assert_back(local, backups, 6)
 
 
+@pytest.mark.long
 def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     folder = backups.make(local.directory)

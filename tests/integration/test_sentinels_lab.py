@@ -169,6 +169,7 @@ def test_a_primary_hands_over_before_a_planned_stop(lab: Lab, made: Deployment, 
     assert is_proved(again), again
 
 
+@pytest.mark.long
 def test_a_replaced_program_restarts_sentinels_and_servers(made: Deployment) -> None:
     """As an upgrade of the package does: the file is another one, and what runs is the deleted one."""
 

@@ -220,6 +220,7 @@ def test_a_primary_hands_over_before_it_stops_and_returns_as_a_replica(deployed:
     assert is_proved(again), again
 
 
+@pytest.mark.long
 def test_a_typo_in_a_sentinels_own_file_is_named_and_without_the_file_it_is_told_again(deployed: Deployment) -> None:
     port = deployed.ports[1] + 20_000
     deployed.kill(port)
@@ -237,6 +238,7 @@ def test_a_typo_in_a_sentinels_own_file_is_named_and_without_the_file_it_is_told
     assert deployed.run().changed_nothing
 
 
+@pytest.mark.long
 def test_a_second_writable_server_is_found_and_repaired(deployed: Deployment) -> None:
     primary = deployed.primary()
     other = next(port for port in deployed.ports if port != primary)
@@ -252,6 +254,7 @@ def test_a_second_writable_server_is_found_and_repaired(deployed: Deployment) ->
     assert deployed.at(other).role()[0] == "slave"
 
 
+@pytest.mark.long
 def test_changed_options_and_settings_reach_sentinels_and_servers(deployed: Deployment) -> None:
     deployed.write(deployed.spec("settings: {maxmemory: 300mb, tcp-backlog: 600}", down_after=3))
     with writing([port + 20_000 for port in deployed.ports], CANARY, name="cache") as told:
@@ -292,6 +295,7 @@ def test_settings_that_would_disconnect_clients_change_neither_files_nor_servers
     assert {file: file.read_text() for file in files} == files
 
 
+@pytest.mark.long
 def test_the_password_is_changed_there_and_back(deployed: Deployment) -> None:
     usual, everyone = deployed.spec(), [*deployed.ports, *(port + 20_000 for port in deployed.ports)]
     now = "{password: {env: SHARDWRIGHT_PASSWORD}}"
@@ -359,6 +363,7 @@ def test_haproxy_leads_to_the_primary_and_nowhere_without_a_majority(deployed: D
     assert is_proved(deployed.run("cluster", "--data", "allow=disconnects-clients"))
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not EXPORTER.exists(), reason="no exporter here")
 def test_exporters_report_what_servers_and_sentinels_say(deployed: Deployment) -> None:
     usual = deployed.spec()
@@ -394,6 +399,7 @@ def test_exporters_report_what_servers_and_sentinels_say(deployed: Deployment) -
         deployed.at(port).acl_deluser("metrics")
 
 
+@pytest.mark.long
 def test_a_drill_kills_the_primary_and_leaves_all_as_it_was(deployed: Deployment) -> None:
     old = deployed.primary()
     consent = f"confirm_drill={deployed.name}"
@@ -447,6 +453,7 @@ def test_drift_is_found_and_a_saved_plan_undoes_it_unless_it_is_stale(deployed: 
     assert sentinel.sentinel_master("cache")["quorum"] == 2
 
 
+@pytest.mark.long
 def test_a_stopped_deployment_takes_tls_and_then_a_new_certificate(deployed: Deployment) -> None:
     everyone = [*deployed.ports, *(port + 20_000 for port in deployed.ports)]
     deployed.at(deployed.primary()).set("kept", "yes")

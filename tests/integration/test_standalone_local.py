@@ -114,6 +114,7 @@ def test_it_grows_under_a_writer_and_the_replica_takes_over(local: Local) -> Non
     assert at(second).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
 
 
+@pytest.mark.long
 def test_two_servers_restart_in_turn_go_back_to_one_and_grow_again_with_its_data(local: Local) -> None:
     first, second = local.ports[:2]
     write(local, SENTINELS, servers=2)

@@ -83,6 +83,7 @@ def live_a_life(made: Fleet, deploy: Callable[[], Result], product: str, old: st
         assert host.exec("find /etc /opt /var/lib /var/tmp -name '*shardwright*'").stdout == ""
 
 
+@pytest.mark.long
 def test_redis_on_rocky_9_alma_9_and_ubuntu_24_04(lab: Lab, tmp_path: Path) -> None:
     """Redis 7 is in a module stream, another package claims to replace it, and a foreign repository is dead."""
     with fleet(lab, tmp_path, "rocky-9", "alma-9", "ubuntu-24.04") as made:

@@ -22,6 +22,7 @@ def ask(host: LabHost, *words: str, tls: bool = True) -> str:
     return host.exec(command, stdin=f"{CANARY}\n").stdout.strip()
 
 
+@pytest.mark.long
 def test_certificates_are_renewed_through_ssh_and_a_crashed_server_asks_its_replica(lab: Lab, tmp_path: Path) -> None:
     hosts = lab.fresh(6)
     cluster = Deployed(tmp_path, hosts, "redis", "transport: ssh\ntls: true\nsettings: {cluster-node-timeout: 30000}")

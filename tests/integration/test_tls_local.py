@@ -141,6 +141,7 @@ def test_after_a_crash_a_server_asks_its_replica_over_tls(local: Local) -> None:
     assert local.shardwright("cli", ".", "here:" + str(local.ports[1]), "GET", "{06S}").out.strip().endswith("kept")
 
 
+@pytest.mark.long
 def test_a_running_cluster_refuses_another_ca_or_none_and_a_stopped_one_takes_it(local: Local) -> None:
     ca = Authority(local.directory)
     ca.leaf("here", "127.0.0.1")
@@ -175,6 +176,7 @@ def test_a_running_cluster_refuses_another_ca_or_none_and_a_stopped_one_takes_it
         assert "yes" in cli(local, local.ports[0], *trust, "-c", "GET", "kept")
 
 
+@pytest.mark.long
 def test_ansible_deploys_users_with_tls_and_certificates_log_them_in(local: Local) -> None:
     """The CA's key is encrypted. An option that the servers do not know is refused before it is in their files."""
     for name in ("shop", "ca"):
@@ -221,6 +223,7 @@ def test_ansible_deletes_the_key_after_it_has_switched_tls_off(local: Local) -> 
     assert (again := played.play()).changed_nothing, again
 
 
+@pytest.mark.long
 def test_a_new_ca_replaces_the_old_one_under_a_client(local: Local) -> None:
     """After it, the old one is worth nothing."""
     tls = local.directory / "tls"
@@ -252,6 +255,7 @@ def test_a_new_ca_replaces_the_old_one_under_a_client(local: Local) -> None:
         assert "PONG" not in cli(local, port, *trust, "--cert", str(old), "--key", str(old), "PING")
 
 
+@pytest.mark.long
 def test_expired_certificates_are_named_and_a_deploy_replaces_them(local: Local) -> None:
     """Replicas have lost their primaries, as no server accepts another one any more."""
     local.write(local.spec("tls: true"))

@@ -97,6 +97,7 @@ def test_users_take_over_from_the_one_password_and_outlive_a_restart(local: Loca
     assert "can4ry-" not in local.shardwright("connect", ".", "--user", "shop").out
 
 
+@pytest.mark.long
 def test_a_new_shard_has_the_users_before_it_gets_slots(local: Local) -> None:
     """The servers move keys as their replication user; clients of the new shard log in as before."""
 

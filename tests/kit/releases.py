@@ -42,6 +42,9 @@ def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
 NAMES = tuple("-".join(release) for release in RELEASES)
 each_release = releases(*NAMES[:2], long=NAMES[2:])
 """Run a test with the newest Valkey and the oldest Redis, and with ``--long`` with all."""
+newest_valkey = releases(NAMES[0], long=NAMES[1:])
+oldest_redis = releases(NAMES[1], long=(NAMES[0], *NAMES[2:]))
+"""For slow tests whose path is the same on each engine: one release, and with ``--long`` all."""
 
 
 def long_if_between(release: tuple[str, str]) -> list[pytest.MarkDecorator]:
