@@ -237,7 +237,7 @@ def run_stages(session: Session, stages: Iterable[Stage]) -> Outcome:
     if preview is not None:
         changed = preview.changes
     elif record is not None:
-        changed = record.changed or session.request.command in _COPIES
+        changed = record.changed or session.request.command in (Command.BACKUP, Command.RESTORE)
     else:
         changed = session.pending
     report = session.told(proof.report) if proof is not None else None

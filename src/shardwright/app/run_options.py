@@ -10,6 +10,7 @@ from shardwright.errors import Problem, SpecError
 
 CONSENTS = frozenset(
     {
+        "abandons-import",
         "adopts-mount",
         "adopts-volume",
         "changes-address",

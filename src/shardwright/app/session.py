@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from shardwright.adapters import run_metadata
@@ -85,6 +86,7 @@ class Session:
         saved_plan: the reviewed plan that this run carries out.
         rebuild: the restore that comes before this deploy.
         lost_from: the backup from which this deploy restores lost shards.
+        bundled_program: the bundled server, once an import has unpacked it on this machine.
         found: findings of earlier stages, for the report.
         admitted: steps of earlier stages, in the words of plans: those of a restore, or of another Ansible task.
         admitting: password phases that this run does before files are written.
@@ -113,6 +115,7 @@ class Session:
     saved_plan: SavedPlan | None = None
     rebuild: Rebuild | None = None
     lost_from: SetReader | None = None
+    bundled_program: Path | None = None
     found: tuple[Finding, ...] = ()
     admitted: tuple[str, ...] = ()
     admitting: list[Phase] = field(default_factory=list)

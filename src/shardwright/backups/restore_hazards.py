@@ -54,10 +54,23 @@ def memory_hazards(
 
     `here`: the bytes available on this machine. `adds`: the data comes on top of what the servers hold.
     """
-    limits = {"a throw-away server on this machine": (max(snapshot.memory for snapshot in snapshots), here)}
+    yield from local_hazards(max(snapshot.memory for snapshot in snapshots), here)
+    needs = [sum(one.memory * len(one.slots & shard.slots) // len(one.slots) for one in snapshots) for shard in shards]
+    yield from room_hazards(needs, shards, rooms, adds=adds)
+
+
+def local_hazards(need: int, here: int) -> Iterator[Hazard]:
+    """Yield a hazard if `here` bytes are too few to load a snapshot."""
+    return _exceeded({"a throw-away server on this machine": (need, here)})
+
+
+def room_hazards(
+    needs: Sequence[int], shards: Sequence[ShardState], rooms: Mapping[Seat, Room], *, adds: bool
+) -> Iterator[Hazard]:
+    """Like `memory_hazards`, if the bytes that each shard needs are known."""
+    limits = {}
     more = Counter[str]()
-    for shard in shards:
-        need = sum(one.memory * len(one.slots & shard.slots) // len(one.slots) for one in snapshots)
+    for shard, need in zip(shards, needs, strict=True):
         if maxmemory := rooms[shard.primary].maxmemory:
             limits[f"{shard.primary}, with its maxmemory,"] = (
                 need + (rooms[shard.primary].used if adds else 0),
@@ -67,6 +80,10 @@ def memory_hazards(
             more[room.place] += need if adds else max(0, need - room.used)
             if room.free is not None:
                 limits[room.place] = more[room.place], room.free
+    return _exceeded(limits)
+
+
+def _exceeded(limits: Mapping[str, tuple[int, int]]) -> Iterator[Hazard]:
     for place, (need, has) in limits.items():
         if need > has:
             yield Hazard("exceeds-memory", place, f"{place} has room for {size(has)}, and needs about {size(need)}")

@@ -13,7 +13,7 @@ _SINCE = {
 """The format that each series has introduced."""
 _NEWEST = {"redis": (8, 8), "valkey": (9, 1)}
 """Later series may read later formats of their own product."""
-_SHARED, _VALKEY = 11, 80
+_SHARED, VALKEY_FORMAT = 11, 80
 """The last format of both products, and the first of Valkey alone."""
 
 
@@ -42,6 +42,11 @@ def reads(product: str, versions: Version | VersionRange, number: int) -> bool:
     return versions.high is None or versions.high > Version(*first)
 
 
+def has_field_ttls(product: str, version: Version) -> bool:
+    """Return whether the fields of a hash can expire. For both products, that came with a format of their own."""
+    return format_of(product, version) > _SHARED
+
+
 def readers_of(number: int) -> str:
     """Return the engines that read a format, in words."""
     names = []
@@ -54,4 +59,4 @@ def readers_of(number: int) -> str:
 
 
 def _product_of(number: int) -> str:
-    return "valkey" if number >= _VALKEY else "redis"
+    return "valkey" if number >= VALKEY_FORMAT else "redis"

@@ -6,7 +6,9 @@ test checks that. They do not know who sends these commands, or why.
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable, Sequence
+from typing import Literal
 
 from shardwright.model.secret import Secret
 from shardwright.model.slots import SlotSet
@@ -56,6 +58,16 @@ def load_function(code: bytes, *, replace: bool = False) -> Command:
     return ("FUNCTION", "LOAD", *(("REPLACE",) if replace else ()), code)
 
 
+def list_library(name: str) -> Command:
+    """Like `LIST_FUNCTIONS`, for one library."""
+    return (*LIST_FUNCTIONS, "LIBRARYNAME", name)
+
+
+def delete_library(name: str) -> Command:
+    """Delete a library. The server refuses if it has none of this name."""
+    return ("FUNCTION", "DELETE", name)
+
+
 RESTORING = "shardwright:restoring"
 """This key exists while a backup is restored into a cluster. Its value is the name of the set."""
 RESTORING_SETTING = ("busy-reply-threshold", "86400001")
@@ -83,6 +95,70 @@ def packed_restores(rows: Iterable[tuple[bytes, bytes, bytes]], *, replace: bool
 def restore_key(key: bytes, expires: bytes, value: bytes) -> Command:
     """Create one key; see `packed_restores`."""
     return ("RESTORE", key, expires, value, "ABSTTL")
+
+
+def packed_set(key: bytes, expires: bytes, value: bytes, *, replace: bool) -> bytes:
+    """Create a string; see `packed_restores`. If it exists and stays, the reply is nil."""
+    words, options = (3, b"") if replace else (4, b"$2\r\nNX\r\n")
+    if expires != b"0":
+        words, options = words + 2, b"%b$4\r\nPXAT\r\n$%d\r\n%b\r\n" % (options, len(expires), expires)
+    return b"*%d\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n%b" % (words, len(key), key, len(value), value, options)
+
+
+def delete_key(key: bytes) -> Command:
+    """Delete a key. The server frees a large one in the background."""
+    return ("UNLINK", key)
+
+
+_BUILD = b"""#!lua
+local key, expires, old = KEYS[1], ARGV[1], ARGV[3]
+if old == 'keep' and redis.call('EXISTS', key) == 1 then return {ok = 'OK'} end
+if old == 'replace' then redis.call('UNLINK', key) end
+for _, words in ipairs(cmsgpack.unpack(ARGV[2])) do
+    table.insert(words, words[1] == 'XGROUP' and 3 or 2, key)
+    local reply = redis.pcall(unpack(words))
+    if type(reply) == 'table' and reply.err then
+        redis.call('UNLINK', key)
+        return {err = 'ERR ' .. words[1] .. ': ' .. reply.err}
+    end
+end
+if expires:sub(1, 1) == '+' then
+    redis.call('PEXPIRE', key, expires:sub(2))
+elseif expires ~= '0' then
+    redis.call('PEXPIREAT', key, expires)
+end
+return {ok = 'OK'}
+"""
+_BUILD_SHA = hashlib.sha1(_BUILD, usedforsecurity=False).hexdigest().encode()
+PREPARE_BUILDS: Command = ("SCRIPT", "LOAD", _BUILD)
+"""A server needs this once before `build_key`."""
+
+
+def build_key(key: bytes, expires: bytes, commands: bytes, old: Literal[b"keep", b"replace", b"extend"]) -> Command:
+    """Create a key by commands, all at once. If one fails, the key is deleted, and the error begins with its name.
+
+    Args:
+        key: its name.
+        expires: as for `packed_restores`; or a plus sign, and the milliseconds that it lives.
+        commands: a list of commands without the key, in MessagePack.
+        old: what happens if the key exists.
+    """
+    return ("EVALSHA", _BUILD_SHA, b"1", key, expires, commands, old)
+
+
+_PUBLISH = """#!lua
+local built, key = KEYS[1], KEYS[2]
+if ARGV[2] == 'keep' and redis.call('EXISTS', key) == 1 then return redis.call('UNLINK', built) end
+redis.call('UNLINK', key)
+if redis.call('EXISTS', built) == 0 then return 0 end
+redis.call('RENAME', built, key)
+return ARGV[1] == '0' and redis.call('PERSIST', key) or redis.call('PEXPIREAT', key, ARGV[1])
+"""
+
+
+def publish_key(built: bytes, key: bytes, expires: bytes, *, replace: bool) -> Command:
+    """Give a key that was built under another name of the same slot its real name, and its time to live."""
+    return ("EVAL", _PUBLISH, 2, built, key, expires, "replace" if replace else "keep")
 
 
 _CALL_EACH = """

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from shardwright.app.request import Request
 from shardwright.app.session import Stage
-from shardwright.errors import PlanError
 
 
-def import_stages(request: Request) -> tuple[Stage, ...]:
+def import_stages(_request: Request) -> tuple[Stage, ...]:
     """The stages of a request with `sources`."""
-    raise PlanError("option-refused", f"{request.command} reads no source yet", hint="use a backup, and restore")
+    from shardwright.app.imports.files import import_files
+
+    return (import_files,)

@@ -28,6 +28,7 @@ from shardwright.app.backup.local_engine import keep_local_engine, local_modules
 from shardwright.app.restore.preflight import require_running_fit
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import SECONDS, ask, read_functions, read_info, read_loads
+from shardwright.backups.control.primary_stream import PrimaryStream
 from shardwright.backups.control.restore_keys import KeyCopy, KeyWriter, StreamKeyWriter, failed
 from shardwright.backups.control.restore_proof import (
     ServerWatch,
@@ -304,7 +305,7 @@ def key_writers(
     with ExitStack() as streams:
         opened = (streams.enter_context(closing(CommandStream(partial(connect, session, s.primary)))) for s in shards)
         yield [
-            StreamKeyWriter(shard, transport, stream=stream, replace=replace)
+            StreamKeyWriter(shard, transport, stream=PrimaryStream(shard, stream, failed), replace=replace)
             for shard, stream in zip(shards, opened, strict=True)
         ]
 

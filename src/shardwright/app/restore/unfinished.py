@@ -1,4 +1,4 @@
-"""Recognises a restore that has not finished, for `status` and `verify`. Changes nothing."""
+"""Recognises a restore or an import that has not finished, for `status` and `verify`. Changes nothing."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from shardwright.app.environment import Environment
 from shardwright.app.session import Session
+from shardwright.imports.mark import READ_MARK, mark_in
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.report import Finding, Severity
@@ -54,18 +55,21 @@ def locked_out(cluster: str) -> Finding:
 
 
 def unfinished_findings(session: Session, transport: Transport) -> tuple[Finding, ...]:
-    """Return an error if a server has the restore marker, or only a part of a lost shard."""
-    name, mark = RESTORING_SETTING
-    asked = dict.fromkeys(session.mode.servers.nodes, (("GET", RESTORING), ("CONFIG", "GET", name)))
+    """Return an error if a server has the restore marker or only a part of a lost shard, and one for an import."""
+    (name, value), cluster = RESTORING_SETTING, session.environment.spec.name
+    asked = dict.fromkeys(session.mode.servers.nodes, (("GET", RESTORING), ("CONFIG", "GET", name), READ_MARK))
+    restores, imports = [], []
     for seat, answer in transport.ask(asked, timeout=SECONDS).items():
         if isinstance(answer, Silence):
             continue
-        backup, settings = answer
+        backup, settings, library = answer
         if isinstance(backup, bytes):
-            text = f"the restore of {printable(text_of(backup))} has not finished, so keys are missing"
-        elif isinstance(settings, list) and parse_settings(settings).get(name) == mark:
-            text = f"the restore of a lost shard to {seat} has not finished"
-        else:
-            continue
-        return (Finding("restore-unfinished", Severity.ERROR, session.environment.spec.name, text, _AGAIN),)
-    return ()
+            restores.append(f"the restore of {printable(text_of(backup))} has not finished, so keys are missing")
+        elif isinstance(settings, list) and parse_settings(settings).get(name) == value:
+            restores.append(f"the restore of a lost shard to {seat} has not finished")
+        if mark := mark_in(library):
+            imports.append(mark.finding(cluster))
+    return (
+        *(Finding("restore-unfinished", Severity.ERROR, cluster, text, _AGAIN) for text in restores[:1]),
+        *imports[:1],
+    )

@@ -1,20 +1,14 @@
-"""Copies the keys of a snapshot to the primaries that own their slots now.
-
-The primaries work on one batch while the next one is read. A broken connection is never opened again: a server that
-has restarted may have lost keys that it had confirmed.
-"""
+"""Copies the keys of a snapshot to the primaries that own their slots now."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from shardwright.adapters.command_stream import CommandStream
-from shardwright.adapters.logged_in_socket import packed
 from shardwright.backups.control.ask_servers import ask
+from shardwright.backups.control.primary_stream import PrimaryStream
 from shardwright.backups.control.restore_samples import LARGEST_SAMPLE, SAMPLES
 from shardwright.backups.control.snapshot_keys import NEVER, Batch, Row
 from shardwright.errors import ApplyError
@@ -28,9 +22,6 @@ from shardwright.server.commands import as_owner_of, packed_restores, restore_ke
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.replies import printable
 
-AHEAD = 16 << 20
-"""Bytes by which replicas may fall behind. A primary drops a replica that is too far behind."""
-REPLICA_SECONDS = 60
 MINUTE_MS = 60_000
 
 
@@ -103,11 +94,9 @@ class HiddenKeyWriter(KeyWriter):
 class StreamKeyWriter(KeyWriter):
     """Writes keys to the owner of their slots through `stream`. Keys that exist stay, unless `replace` is set."""
 
-    stream: CommandStream
+    stream: PrimaryStream
     replace: bool
     _sent: Sequence[Row] = ()
-    _database: int = 0
-    _ahead: int = 0
 
     def ask(self, commands: Sequence[Command], database: int) -> Sequence[Reply]:
         """See `KeyWriter.ask`."""
@@ -116,58 +105,25 @@ class StreamKeyWriter(KeyWriter):
     def write(self, database: int, rows: Sequence[Row]) -> int:
         """See `KeyWriter.write`."""
         self._confirm()
-        if self._ahead > AHEAD:
-            self._await_replicas()
-        if database != self._database:
-            if (said := self._ask(("SELECT", database))) != "+OK":
-                raise failed(f"{self.shard.primary} has no database {database}, and the backup has keys there: {said}")
-            self._database = database
-        commands = packed_restores(rows, replace=self.replace)
-        with self._connected():
-            self.stream.send(commands)
-        size = sum(map(len, commands))
-        self._sent, self._ahead = rows, self._ahead + size
-        return size
+        self._sent = rows
+        return self.stream.send(database, packed_restores(rows, replace=self.replace))
 
     def finish(self) -> None:
         """Wait until the primary and its replicas have all keys. For errors, see `KeyCopy.write`."""
         self._confirm()
-        if self._ahead:
-            self._await_replicas()
+        self.stream.await_replicas()
         self.stream.close()  # a server may drop idle clients while the next snapshot loads
         super().finish()
-        self._database = 0
 
     def _confirm(self) -> None:
-        with self._connected():
-            replies = self.stream.replies()
-        for (key, _, value), reply in zip(self._sent, replies, strict=False):
+        for (key, _, value), reply in zip(self._sent, self.stream.replies(), strict=False):
             if reply == b"+OK":
-                self._sample(self._database, key, value)
+                self._sample(self.stream.database, key, value)
             elif reason_of(said := printable(reply[1:].decode("utf-8", "replace"))) is RefusalReason.KEY_EXISTS:
                 self.existing += 1
             else:
                 raise failed(f"{self.shard.primary} rejects the key {key[:100]!r}: {said}")
         self._sent = ()
-
-    def _await_replicas(self) -> None:
-        wanted, self._ahead = len(self.shard.replicas), 0
-        said = self._ask(("WAIT", wanted, REPLICA_SECONDS * 1000))[1:]
-        if not said.isdecimal() or int(said) < wanted:
-            text = f"waited {REPLICA_SECONDS} s for {wanted} replicas to confirm the keys, and got: {said}"
-            raise failed(f"{self.shard.primary} {text}")
-
-    def _ask(self, command: Command) -> str:
-        with self._connected():
-            self.stream.send([packed(command)])
-            return printable(self.stream.replies()[0].decode("utf-8", "replace"))
-
-    @contextmanager
-    def _connected(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise failed(f"{self.shard.primary} does not answer: {error}") from error
 
 
 @dataclass

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from types import TracebackType
+from types import MappingProxyType, TracebackType
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
@@ -42,6 +42,8 @@ _MEMORY = (
     ("/sys/fs/cgroup/memory.max", r"\d+", 1),
     ("/sys/fs/cgroup/memory/memory.limit_in_bytes", r"\d+", 1),
 )
+Settings = Mapping[str, str]
+_NONE: Settings = MappingProxyType({})
 NO_MODULE = "local-module-missing"
 _MODULE_FAULT = re.compile(r"module data I can't load|Can't load module|Module .* failed|Module Configuration detected")
 _COUNT = r"\[info\] (\d+) {}\s"
@@ -58,17 +60,8 @@ def check_snapshot(program: Path, file: Path) -> SnapshotCounts:
     Raises:
         ApplyError: ``snapshot-refused``, with the engine's message.
     """
-    words = [str(program.with_name(program.name.replace("-server", "-check-rdb"))), str(file)]
     try:
-        done = subprocess.run(
-            words,
-            executable=None if Path(words[0]).exists() else program,
-            capture_output=True,
-            text=True,
-            timeout=_limit(file),
-            check=False,
-            errors="replace",
-        )
+        done = run_check(program, file, _limit(file))
     except subprocess.TimeoutExpired as error:
         raise _refused(file, f"the check did not finish within {error.timeout:.0f} s") from error
     counts = [re.search(_COUNT.format(noun), done.stdout) for noun in ("keys read", "expires", "functions")]
@@ -76,6 +69,21 @@ def check_snapshot(program: Path, file: Path) -> SnapshotCounts:
         said = [line for line in (done.stdout + done.stderr).splitlines() if "AUX FIELD" not in line]
         raise _refused(file, " / ".join(said[-8:]))
     return SnapshotCounts(*(int(found[1]) if found else 0 for found in counts))
+
+
+def run_check(program: Path, file: Path, seconds: float) -> subprocess.CompletedProcess[str]:
+    """Run the engine's check; see `check_snapshot`. Raises `subprocess.TimeoutExpired`."""
+    name = program.name.replace("-server", "-check-rdb")
+    check = program.with_name(name if name != program.name else "redis-check-rdb")
+    return subprocess.run(
+        [str(check), str(file)],
+        executable=None if check.exists() else program,
+        capture_output=True,
+        text=True,
+        timeout=seconds,
+        check=False,
+        errors="replace",
+    )
 
 
 @contextmanager
@@ -102,10 +110,13 @@ def tied_server(
 
 
 class SnapshotServer:
-    """A server with the data of `file`, which runs inside a ``with`` block. `program` is its binary."""
+    """A server with the data of `file`, which runs inside a ``with`` block. `program` is its binary.
 
-    def __init__(self, program: Path, file: Path, modules: Sequence[Module] = ()) -> None:
-        self._program, self._file, self._modules = program, file, modules
+    `settings` are added to its configuration.
+    """
+
+    def __init__(self, program: Path, file: Path, modules: Sequence[Module] = (), settings: Settings = _NONE) -> None:
+        self._program, self._file, self._modules, self._settings = program, file, modules, settings
         self._directory = socket_directory("socket")
         self._path, self._log = (Path(self._directory.name) / name for name in ("socket", "log"))
         self._running = ExitStack()
@@ -124,6 +135,7 @@ class SnapshotServer:
             "save": "",
             "appendonly": "no",
             "logfile": str(self._log),
+            **self._settings,
         }
         file = Path(self._directory.name) / "conf"
         self._process = self._running.enter_context(tied_server(self._program, file, settings, self._modules))
@@ -170,9 +182,11 @@ class SnapshotServer:
 
 
 @contextmanager
-def loaded_snapshot(program: Path, file: Path, modules: Sequence[Module] = ()) -> Iterator[Transport]:
+def loaded_snapshot(
+    program: Path, file: Path, modules: Sequence[Module] = (), settings: Settings = _NONE
+) -> Iterator[Transport]:
     """Provide the connection to `SEAT`, a throw-away server with the data of a snapshot. See `await_loaded`."""
-    with SnapshotServer(program, file, modules) as snapshot:
+    with SnapshotServer(program, file, modules, settings) as snapshot:
         reader = RespTransport(snapshot, connect=snapshot.connect, most_bytes=MOST_BYTES)
         try:
             snapshot.await_loaded(reader, RealClock())

@@ -49,6 +49,12 @@ def read_target(transport: Transport, seat: Seat) -> RestoreTarget:
     return RestoreTarget(str(seat), product, Version.parse(version), sharded, parse_settings(settings), names, indexes)
 
 
+def read_engine(transport: Transport, seat: Seat) -> tuple[str, Version]:
+    """Return the product and version of a server, even if it has no CONFIG. For errors, see `ask`."""
+    product, version = product_of(read_info(transport, seat))
+    return product, Version.parse(version)
+
+
 def copy_refusals(snapshot: ShardSnapshot, reader: Transport, targets: Sequence[RestoreTarget]) -> Iterator[PlanError]:
     """Yield why the keys of a snapshot can't be copied. For `reader`, see `loaded_snapshot`; for errors, `ask`."""
     local = read_target(reader, SEAT)

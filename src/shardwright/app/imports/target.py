@@ -1,0 +1,57 @@
+"""Opens the `Target` of an import, and reads its mark."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, nullcontext
+from functools import partial
+
+from shardwright.app.backup.data_access import connect, finish_restore, unfinished_restore
+from shardwright.app.restore.keys import read_rooms
+from shardwright.app.session import Session
+from shardwright.errors import PlanError
+from shardwright.imports.control.target import Target
+from shardwright.imports.mark import ImportMark
+from shardwright.model.shard_state import ShardState
+
+ABANDONS = "abandons-import"
+
+
+@contextmanager
+def open_target(session: Session) -> Iterator[Target]:
+    """Provide the servers of the environment. Unless the run is dry, it holds their lock meanwhile.
+
+    Raises:
+        ShardwrightError: ``locked``, ``slots-unsettled``, ``restore-unfinished``, or the servers can't be found.
+    """
+    with nullcontext(()) if session.request.dry else session.locked() as warnings, session.context() as context:
+        for finding in warnings:
+            session.warn(finding.message)
+        session.find_servers()
+        transport, persistence = context.transport, session.environment.spec.persistence
+
+        def find_shards() -> tuple[ShardState, ...]:
+            return session.mode.settled_shards(transport)
+
+        rooms = partial(read_rooms, session, transport=transport)
+        saves = bool(persistence.save) and not persistence.aof
+        with closing(Target(context, find_shards, partial(connect, session), rooms, saves=saves)) as target:
+            if begun := unfinished_restore(target.shards, transport):
+                text = f"the cluster holds only a part of the backup {begun}"
+                raise PlanError("restore-unfinished", text, hint=finish_restore(begun))
+            yield target
+
+
+def own_mark(target: Target, source: str) -> ImportMark | None:
+    """Return the mark of an unfinished import of this source; None if there is none.
+
+    Raises:
+        PlanError: ``import-unfinished``: another import has not finished, and may not be abandoned.
+    """
+    mark = target.read_mark()
+    if mark is None or mark.source == source:
+        return mark
+    if ABANDONS in target.context.allowed:
+        return None
+    hint = f"run that import again; or give it up, and keep the keys that it has copied: --data allow={ABANDONS}"
+    raise PlanError("import-unfinished", f"{mark}, and this one has another source", hint=hint)

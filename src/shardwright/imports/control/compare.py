@@ -1,0 +1,299 @@
+"""`Comparison`: compares the keys of a source with the target's, whatever their engines. Read-only.
+
+It uses the digests of ``verify --deep``, so values stay on the servers. Short strings are first compared a batch at a
+time. Streams are also compared by what a copy by commands could lose: counters, consumers, and pending entries.
+
+Both sides expire keys and fields by their own clocks. So what one side lacks is no difference if it is due by now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
+from typing import cast
+
+from shardwright.imports.control.source import LISTED, SEPARATOR, Source, batched, lua
+from shardwright.imports.control.target import Target, changed
+from shardwright.model.seat import Seat
+from shardwright.model.slots import slot_of
+from shardwright.model.wire import Command, Reply, ReplyError
+from shardwright.modes.replication.control.compare_keys import BATCH, STRING_PIECE, Difference
+from shardwright.modes.replication.control.key_digests import UNREADABLE, KeySummary, piece, summaries
+from shardwright.server.commands import LIST_FUNCTIONS
+from shardwright.server.function_libraries import read_libraries
+
+ONLY_IN_TARGET = "is only in the target"
+OTHER_VALUE = "has another value"
+SCANNED = 5_000
+"""Approximate number of keys in one exchange."""
+PIECES = 16
+"""Pieces of a large key in one exchange."""
+_LATEST = 2**63 - 1024
+"""Scripts round later times to this."""
+_READERS = ThreadPoolExecutor(thread_name_prefix="source")
+
+Shares = Mapping[Seat, Sequence[bytes]]
+Pairs = dict[Seat, list[tuple[Reply, Reply]]]
+
+
+class _Replaced(Exception):
+    """A key has got another type while it was read."""
+
+
+class Comparison:
+    """Compares the keys of one source. On a source that changes, a difference is only a suspicion.
+
+    For errors, see `Source` and `Target`.
+
+    Args:
+        source: only its `slots` are compared.
+        target: its primaries are read.
+        on_progress: called after each batch with the keys so far.
+
+    Attributes:
+        keys: how many were compared.
+        opaque: how many of them are of modules or other special types. Only their types and TTLs were compared.
+    """
+
+    def __init__(self, source: Source, target: Target, on_progress: Callable[[int], object] = lambda _: None) -> None:
+        self._source, self._target, self._on_progress = source, target, on_progress
+        self.keys = self.opaque = 0
+
+    def all(self) -> Iterator[Difference]:
+        """Yield the differences among all keys of the source."""
+        for database in self._source.load().databases:
+            for keys in self._source.scan(database, SCANNED):
+                yield from self.of(database, keys)
+
+    def of(self, database: int, keys: Sequence[bytes]) -> Iterator[Difference]:
+        """Yield the differences among these keys. One that neither side has is equal."""
+        for chunk in batched(keys, 2 * SCANNED):
+            shares = self._target.shares(chunk, self._source.slots)
+            yield from self._compare(database, self._without_equal_strings(database, shares))
+            self.keys += sum(map(len, shares.values()))
+            self._on_progress(self.keys)
+
+    def _without_equal_strings(self, database: int, shares: Shares) -> Shares:
+        chunks = {seat: [*batched(keys, LISTED)] for seat, keys in shares.items()}
+        requests = {seat: [_on_keys("strings", chunk) for chunk in chunks[seat]] for seat in chunks}
+        rest: dict[Seat, list[bytes]] = {seat: [] for seat in shares}
+        for seat, pairs in self._on_both(database, requests).items():
+            for chunk, (original, copy) in zip(chunks[seat], pairs, strict=True):
+                if isinstance(original, bytes) and original == copy:
+                    rest[seat] += [chunk[int(position)] for position in original.split()[1:]]
+                else:
+                    rest[seat] += chunk
+        return rest
+
+    def _compare(self, database: int, shares: Shares) -> Iterator[Difference]:
+        """A script may answer for only its first keys. The others are asked for again, in chunks of the size that fit."""
+        size = BATCH
+        while chunks := {seat: [*batched(keys, size)] for seat, keys in shares.items() if keys}:
+            requests = {seat: [summaries(chunk) for chunk in chunks[seat]] for seat in chunks}
+            left: dict[Seat, list[bytes]] = {seat: [] for seat in chunks}
+            for seat, pairs in self._on_both(database, requests).items():
+                lines: list[tuple[bytes, bytes, bytes]] = []
+                for chunk, replies in zip(chunks[seat], pairs, strict=True):
+                    answered = [*zip(chunk, *(self._lines(seat, reply) for reply in replies), strict=False)]
+                    lines += cast("list[tuple[bytes, bytes, bytes]]", answered)
+                    if len(answered) < len(chunk):
+                        left[seat] += chunk[len(answered) :]
+                        size = min(size, max(len(answered), 8))
+                yield from self._judge(database, seat, lines)
+            shares = left
+
+    def _lines(self, seat: Seat, reply: Reply) -> list[bytes]:
+        if not isinstance(reply, bytes):
+            text = reply.message if isinstance(reply, ReplyError) else repr(reply)
+            raise self._target.refusal(f"the keys of {self._source.name} and {seat} can't be compared: {text}")
+        return reply.split(b"\n")
+
+    def _judge(self, database: int, seat: Seat, lines: Iterable[tuple[bytes, bytes, bytes]]) -> Iterator[Difference]:
+        streams = []
+        for key, original, copy in lines:
+            self.opaque += original.endswith(b" module")
+            if original != copy or original == UNREADABLE or b" large" in original:
+                try:
+                    how = self._how(database, seat, key, KeySummary.of(original), KeySummary.of(copy), original == copy)
+                except _Replaced:
+                    how = OTHER_VALUE
+                ends = [summary.expires for summary in map(KeySummary.of, (original, copy)) if summary.kind != "none"]
+                if how and not self._is_due(seat, *ends):
+                    yield Difference(database, key, how)
+                    continue
+            if original.startswith(b"stream"):
+                streams.append((key, KeySummary.of(original).expires))
+        for chunk in batched(streams, BATCH):
+            states = self._on_one(database, seat, [_digest("stream", key) for key, _ in chunk])
+            for (key, expires), (state, other) in zip(chunk, states, strict=True):
+                if not self._has_equal_state(database, seat, key, state, other) and not self._is_due(seat, expires):
+                    yield Difference(database, key, "has other consumer groups or counters")
+
+    def _how(self, database: int, seat: Seat, key: bytes, original: KeySummary, copy: KeySummary, alike: bool) -> str:
+        """How a key differs; empty if it does not. `alike`: the lines of the summaries are equal."""
+        kinds = {original.kind, copy.kind}
+        if UNREADABLE.decode() in kinds:
+            self._target.require_steady()
+            return "can't be read"
+        if "none" in kinds:
+            if "hash" in kinds and self._has_equal_fields(database, seat, key):
+                return ""  # all its fields have expired
+            return "is missing" if copy.kind == "none" else ONLY_IN_TARGET
+        if len(kinds) > 1:
+            return f"is a {copy.kind}, not a {original.kind}"
+        if min(original.expires, _LATEST) != min(copy.expires, _LATEST):
+            return "has another TTL"
+        if original.kind == "hash":  # the length may count fields that have expired
+            return "" if self._has_equal_fields(database, seat, key, both_ways=not alike) else OTHER_VALUE
+        if (original.length, original.digest) != (copy.length, copy.digest):
+            return OTHER_VALUE
+        if original.digest == "large":
+            return "" if self._has_equal_pieces(database, seat, key, original) else OTHER_VALUE
+        return "" if alike or original.expires != copy.expires else "has other consumer groups or counters"
+
+    def _has_equal_pieces(self, database: int, seat: Seat, key: bytes, summary: KeySummary) -> bool:
+        """Both sides have as many elements, so it is enough to look for the source's."""
+        if summary.kind == "stream":
+            start = b"-"
+            for _ in range(0, summary.length + 1, BATCH):
+                ((original, copy),) = self._on_one(database, seat, [piece(key, "stream", start)])
+                if original != copy or not isinstance(original, bytes) or original == UNREADABLE:
+                    return False
+                if (last := original.rpartition(b" ")[2]) == b"-":
+                    break
+                start = b"(" + last
+            return True
+        selections: Iterator[Sequence[bytes | int]]
+        if summary.kind == "set":
+            selections = _elements(self._source, database, "SSCAN", key)
+        else:
+            size = STRING_PIECE if summary.kind == "string" else BATCH
+            selections = ((first, first + size - 1) for first in range(0, summary.length, size))
+        while commands := [piece(key, summary.kind, *selection) for selection in islice(selections, PIECES)]:
+            if any(a != b or a == UNREADABLE for a, b in self._on_one(database, seat, commands)):
+                return False
+        return True
+
+    def _has_equal_fields(self, database: int, seat: Seat, key: bytes, *, both_ways: bool = True) -> bool:
+        sides = (self._source, _as_source(self._target, seat)) if both_ways else (self._source,)
+        selections = (names for side in sides for names in _elements(side, database, "HSCAN", key))
+        while batch := [*islice(selections, PIECES)]:
+            digests = self._on_one(database, seat, [piece(key, "hash", *names) for names in batch])
+            for names, (original, copy) in zip(batch, digests, strict=True):
+                if (original != copy or original == UNREADABLE) and not self._differ_by_age(database, seat, key, names):
+                    return False
+        return True
+
+    def _differ_by_age(self, database: int, seat: Seat, key: bytes, names: Sequence[bytes]) -> bool:
+        """Whether these fields are equal, except for those that one side has expired."""
+        ((originals, copies),) = self._on_one(database, seat, [_digest("fields", key, *names)])
+        if not isinstance(originals, list) or not isinstance(copies, list):
+            raise _Replaced
+        rows = cast("Iterator[tuple[tuple[bytes, int], tuple[bytes, int]]]", zip(originals, copies, strict=True))
+        ends = [-1 if a[0] and b[0] else max(a[1], b[1]) for a, b in rows if a != b]
+        return not ends or self._is_due(seat, *ends)
+
+    def _has_equal_state(self, database: int, seat: Seat, key: bytes, state: Reply, other: Reply) -> bool:
+        """Before 7.0, streams did not note the last ID that was deleted. A copy may know it."""
+        if not isinstance(state, list) or not isinstance(other, list):
+            return False
+        if state[1:] != other[1:] or state[0] not in (other[0], b"0-0"):
+            return False
+        for group in cast("list[bytes]", state[2:]):
+            start = b"-"
+            while start != b"(":
+                ((original, copy),) = self._on_one(database, seat, [_digest("pending", key, group, start)])
+                if original != copy or not isinstance(original, list):
+                    return False
+                start = b"(" + cast("bytes", original[1])
+        return True
+
+    def _is_due(self, seat: Seat, *times: int) -> bool:
+        """Whether all these times to expire have passed, by the clock that is ahead. -1 stands for never."""
+        if min(times) < 0:
+            return False
+        (replies,) = self._on_one(0, seat, [("TIME",)])
+        now = max(int(s) * 1000 + int(us) // 1000 for s, us in cast("tuple[list[bytes], ...]", replies))
+        return max(times) <= now
+
+    def _on_one(self, database: int, seat: Seat, commands: Sequence[Command]) -> list[tuple[Reply, Reply]]:
+        return self._on_both(database, {seat: commands})[seat]
+
+    def _on_both(self, database: int, requests: Mapping[Seat, Sequence[Command]]) -> Pairs:
+        """Send each primary its commands, and the source all of them, at the same time. Replies may be errors."""
+        everything = [command for commands in requests.values() for command in commands]
+        if not everything:
+            return {}
+        reading = _READERS.submit(self._source.send, everything, database)
+        try:
+            copies = self._target.send(requests, database)
+        finally:
+            originals = iter(reading.result())
+        return {seat: [(next(originals), copy) for copy in copies[seat]] for seat in requests}
+
+
+def existing_keys(target: Target, database: int, shares: Shares) -> list[bytes]:
+    """Return those of the keys that their primaries have."""
+    answers = target.ask({seat: [_on_keys("existing", keys)] for seat, keys in shares.items()}, database)
+    return [shares[seat][int(n)] for seat, (reply,) in answers.items() for n in cast("bytes", reply).split()]
+
+
+def extra_keys(sources: Sequence[Source], target: Target) -> Iterator[Difference]:
+    """Yield the keys of the target that the source of their slot lacks. Keys of other slots are not looked at."""
+    owners = {slot: index for index, source in enumerate(sources) for slot in source.slots}
+    for seat, load in target.loads().items():
+        for database in load.databases:
+            for keys in _as_source(target, seat).scan(database):
+                shares: dict[int, list[bytes]] = {}
+                for key in keys:
+                    shares.setdefault(owners.get(slot_of(key), -1), []).append(key)
+                shares.pop(-1, None)
+                for index, share in shares.items():
+                    yield from _lacking(sources[index], target, database, share)
+
+
+def _lacking(source: Source, target: Target, database: int, keys: Sequence[bytes]) -> Iterator[Difference]:
+    if database and isinstance(source.send([("SELECT", database), ("SELECT", 0)])[0], ReplyError):
+        yield from (Difference(database, key, ONLY_IN_TARGET) for key in keys)
+        return
+    (reply,) = source.ask(_on_keys("existing", keys), database=database)
+    present = {*map(int, cast("bytes", reply).split())}
+    if len(present) < len(keys):
+        yield from Comparison(source, target).of(database, [key for n, key in enumerate(keys) if n not in present])
+
+
+def differing_functions(libraries: Mapping[str, bytes], target: Target) -> Iterator[str]:
+    """Yield a text for each library that a primary lacks, or has with other code."""
+    for seat, (reply,) in target.ask(dict.fromkeys(target.primaries, (LIST_FUNCTIONS,))).items():
+        loaded = read_libraries(reply)
+        for name, code in libraries.items():
+            if name not in loaded:
+                yield f"{seat} lacks the library {name}"
+            elif loaded[name] != code:
+                yield f"{seat} has other code in the library {name}"
+
+
+def _as_source(target: Target, seat: Seat) -> Source:
+    return Source(str(seat), target.context.transport, seat, failed=changed)
+
+
+def _elements(side: Source, database: int, scan: str, key: bytes) -> Iterator[Sequence[bytes]]:
+    """Yield the members of a set, or the fields of a hash."""
+    cursor = b"0"
+    while True:
+        (reply,) = side.send([(scan, key, cursor, "COUNT", BATCH)], database)
+        if not isinstance(reply, list):
+            raise _Replaced
+        cursor, words = cast("tuple[bytes, list[bytes]]", reply)
+        yield from batched(words[::2] if scan == "HSCAN" else words, 2 * BATCH)
+        if cursor == b"0":
+            return
+
+
+def _digest(*arguments: str | bytes) -> Command:
+    return ("EVAL_RO", lua("digests.lua"), 0, *arguments)
+
+
+def _on_keys(operation: str, keys: Sequence[bytes]) -> Command:
+    return _digest(operation, SEPARATOR, SEPARATOR.join(keys))

@@ -1,0 +1,70 @@
+"""`ImportMark`: the note in the servers that an import has begun, and has not ended. Pure.
+
+It is a function library on each primary, and not a key. So it is replicated and saved with the data of each shard, and
+can't be evicted, flushed, or mistaken for data.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from shardwright.model.report import Finding, Severity
+from shardwright.model.wire import Reply
+from shardwright.server.commands import list_library
+from shardwright.server.function_libraries import read_libraries
+from shardwright.server.replies import printable
+
+LIBRARY = "shardwright_import"
+READ_MARK = list_library(LIBRARY)
+FORMAT = 1
+_FIELDS = re.compile(rb"^-- (\{.*\})$", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportMark:
+    """An import that has not ended. Everybody who can list functions can read it, so it holds no secrets.
+
+    Attributes:
+        source: identifies the source; the same in each run that continues this import.
+        name: what messages call the source.
+        state: how far the import has come, in words; may be empty.
+        details: what a later run needs to know.
+    """
+
+    source: str
+    name: str
+    state: str = ""
+    details: Mapping[str, str] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        state = f" ({printable(self.state)})" if self.state else ""
+        return f"the import of {printable(self.name)} has not finished{state}"
+
+    def finding(self, cluster: str) -> Finding:
+        """Return what `status` and `verify` report."""
+        hint = "if it does not run any more, run the same import again: it continues"
+        return Finding("import-unfinished", Severity.ERROR, cluster, f"{self}, so keys may be missing or old", hint)
+
+    @property
+    def code(self) -> bytes:
+        """The library. It must have a function; the fields are in a comment, as one line of ASCII."""
+        fields = {"source": self.source, "name": self.name, "state": self.state, "details": dict(self.details)}
+        comment = json.dumps({"format": FORMAT, **fields})
+        function = f"redis.register_function{{function_name='{LIBRARY}', callback=function() return 1 end}}"
+        return f"#!lua name={LIBRARY}\n-- {comment}\n{function}\n".encode()
+
+
+def mark_in(reply: Reply) -> ImportMark | None:
+    """Return the mark in the reply to `READ_MARK`. A library of that name counts, even if its fields are unreadable."""
+    code = read_libraries(reply).get(LIBRARY)
+    if code is None:
+        return None
+    try:
+        fields = json.loads(_FIELDS.findall(code)[0])
+        details = {name: str(value) for name, value in fields.get("details", {}).items()}
+        return ImportMark(str(fields["source"]), str(fields["name"]), str(fields.get("state", "")), details)
+    except (IndexError, ValueError, KeyError, AttributeError):
+        return ImportMark("", "an unknown source")
