@@ -14,6 +14,7 @@ from tests.kit.ports import block
 from tests.kit.servers import Servers
 
 LATER = int(time.time() + 86_400) * 1000
+_LONG_AGO = int(time.time() - 1800) * 1000
 LIBRARY = "#!lua name=greeting\nredis.register_function('greet', function() return 'hello' end)"
 
 
@@ -71,7 +72,7 @@ def fill(server: redis.Redis, prefix: str = "", *, field_ttls: bool = True, larg
             send("XGROUP CREATECONSUMER", stream, group, "spare")
             if read:
                 send(f"XREADGROUP GROUP {group} worker COUNT {read} STREAMS", stream, ">")
-        send("XCLAIM", stream, "slow", "rescuer", 0, f"4-{2**64 - 1}", "RETRYCOUNT", 9, "IDLE", 3_600_000)
+        send("XCLAIM", stream, "slow", "rescuer", 0, f"4-{2**64 - 1}", "RETRYCOUNT", 9, "IDLE", 86_400_000)
         send("XACK", stream, "quick", f"2-{2**64 - 1}")
         send("XTRIM", stream, "MAXLEN", length - 1)  # these two stay pending
         send("XDEL", stream, f"3-{2**64 - 1}")
@@ -121,8 +122,10 @@ def _value(server: redis.Redis, kind: bytes, key: bytes) -> object:
 
 
 def _group(group: dict) -> object:
+    """Of the time of a delivery, only whether it was long ago: a copy by commands may be off by a millisecond."""
+    pending = [(id_, consumer, at < _LONG_AGO, tries) for id_, consumer, at, tries in group[b"pending"]]
     consumers = [_named(consumer)[b"name"] for consumer in group[b"consumers"]]
-    return group[b"name"], group[b"last-delivered-id"], group[b"entries-read"], group[b"pending"], consumers
+    return group[b"name"], group[b"last-delivered-id"], group[b"entries-read"], pending, consumers
 
 
 def _named(words: list) -> dict:

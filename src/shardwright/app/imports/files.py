@@ -123,9 +123,8 @@ def _loaded(session: Session, each: _Loadable) -> Iterator[Source]:
                 text = f"{each.lacking.message}. The bundled engine has tried it, and says: {words}"
                 raise PlanError(MISSING, text, hint=how_to_get("redis")) from error
             text = f"{path} can't be loaded; the engine on this machine says: {words}"
-            raise unreadable(
-                text, "if it is damaged or cut off, copy it again. Or name its own engine with --server"
-            ) from error
+            hint = "if it is damaged or cut off, copy it again. Or name the engine that wrote it with --server"
+            raise unreadable(text, hint) from error
         each.file.require_same()
         yield Source(str(path), reader, SEAT)
 
@@ -176,7 +175,7 @@ def _copy(session: Session, source: Source, target: Target, keys: int) -> int:
 def _require_none(differences: Sequence[str], target: Target) -> None:
     if differences:
         target.require_steady()
-        hint = f"keep clients from writing these keys. Then run the same command with --data allow={REPLACES}"
+        hint = "keep clients from writing these keys. Then run the same command with --data allow=overwrites-keys"
         raise ApplyError("import-differs", f"the servers differ from the files: {'; '.join(differences)}", hint=hint)
 
 

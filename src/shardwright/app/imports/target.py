@@ -12,9 +12,8 @@ from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.imports.control.target import Target
 from shardwright.imports.mark import ImportMark
+from shardwright.model.plan import Hazard
 from shardwright.model.shard_state import ShardState
-
-ABANDONS = "abandons-import"
 
 
 @contextmanager
@@ -51,7 +50,8 @@ def own_mark(target: Target, source: str) -> ImportMark | None:
     mark = target.read_mark()
     if mark is None or mark.source == source:
         return mark
-    if ABANDONS in target.context.allowed:
+    hazard = Hazard("abandons-import", mark.name, f"{mark}, and this one has another source")
+    if hazard.code in target.context.allowed:
         return None
-    hint = f"run that import again; or give it up, and keep the keys that it has copied: --data allow={ABANDONS}"
-    raise PlanError("import-unfinished", f"{mark}, and this one has another source", hint=hint)
+    hint = "run that import again; or give it up, and keep the keys that it has copied: --data allow=abandons-import"
+    raise PlanError("import-unfinished", hazard.message, hint=hint)
