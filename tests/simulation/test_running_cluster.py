@@ -19,6 +19,7 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.plan import Replicate
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 
@@ -385,3 +386,18 @@ def test_primaries_move_back_after_a_failover_only_on_request() -> None:
     cluster.clock.sleep(1)
     assert settle(writer, cluster).lost == ()
     assert breaches == []
+
+
+def test_a_deploy_outwaits_the_failed_flag_of_a_primary_that_is_back() -> None:
+    """Without a replica that takes over, the others keep that flag for two node timeouts."""
+    wanted = topology(3, 0)
+    wanted = replace(wanted, live=tuple((dict(wanted.live) | {"cluster-node-timeout": "40000"}).items()))
+    cluster = servers_for(wanted, CALM, settings=PERSISTENT)
+    deploy(wanted, cluster)
+    back, other, _ = cluster.servers
+    cluster.kill(back)
+    assert cluster.clock.run_until(cluster.clock.now() + 120, lambda: other.peers[back.myself.id].fail)
+    cluster.start(back)
+    result = form_and_verify(wanted, RunContext(cluster.transport(), cluster.clock, cluster.prober()))
+    assert result.report.healthy, result.report.findings
+    assert judge(wanted, cluster) == []

@@ -25,3 +25,11 @@ def retry_after(timeout: float) -> float:
 def failover_limit(topology: Topology) -> float:
     """Seconds that a manual failover may take, even if its first election fails."""
     return max(60.0, retry_after(node_timeout(topology)) + 30.0)
+
+
+def failed_flag_limit(topology: Topology) -> float:
+    """Seconds for which the others may still call a primary failed that is back with its slots.
+
+    They wait two node timeouts for a replica to take over, and then for its next PONG: at most half a node timeout.
+    """
+    return 2.5 * node_timeout(topology)

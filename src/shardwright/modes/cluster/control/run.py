@@ -23,6 +23,7 @@ from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.search_indexes import index_hazards
 from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
+from shardwright.modes.cluster.election_times import failed_flag_limit
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.plan.fingerprint import Basis, basis
 from shardwright.modes.cluster.state import ClusterState
@@ -237,9 +238,11 @@ def wait_until_whole(topology: Topology, state: ClusterState, context: RunContex
     """
     if not not_whole(topology, state):
         return state
-    waited = PhaseWait(topology, context).wait(
-        Phase("wait for all nodes", (), Until.WHOLE, WHOLE_LIMIT), state, lambda: False
-    )
+    limit = WHOLE_LIMIT
+    if any(node.cut for node in state.nodes.values()):
+        limit += failed_flag_limit(topology)
+    phase = Phase("wait for all nodes", (), Until.WHOLE, limit)
+    waited = PhaseWait(topology, context).wait(phase, state, lambda: False)
     return waited.state or read_state(topology, context.transport)
 
 
