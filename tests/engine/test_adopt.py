@@ -29,6 +29,11 @@ pytestmark = pytest.mark.engine
 
 READS = {
     "acl|list",
+    "acl|cat",
+    "client|info",
+    "client|list",
+    "command|info",
+    "role",
     "cluster|myid",
     "cluster|info",
     "cluster|nodes",
@@ -160,11 +165,12 @@ def test_uneven_replicas_are_refused_and_nothing_is_written(tmp_path: Path) -> N
         assert_nothing_to_do(made, tmp_path)
 
 
-def test_uneven_slots_and_a_setting_of_one_node_are_warnings(tmp_path: Path) -> None:
+def test_uneven_slots_and_a_dropped_setting_of_one_node_are_warnings(tmp_path: Path) -> None:
     with lab(tmp_path / "s", settings=KEPT) as made:
         made_by_hand(made, slots=("0 6383", "6384 10922", "10923 16383"))
         made[1].config_set("maxmemory", "1000000")
-        done = adopt(made, tmp_path)
+        assert adopt(made, tmp_path).exit_code == 4
+        done = adopt(made, tmp_path, "--drop", "maxmemory")
         assert done.exit_code == 0, done.output
         assert "[adopt-slots-uneven]" in done.output
         assert f"h1:{made.ports[0]} (127.0.0.1:{made.ports[0]}) owns 6,384" in done.output

@@ -91,8 +91,8 @@ def command(name: str) -> dict[str, list[str]]:
 PASSWORDS = {
     name: f"password-{name.removesuffix('2')}-that-is-long-enough-for-all"
     for name in ("A2", *"ABCDE", *(f"SHOP_{letter}" for letter in "ABCDE"))
-}
-"""``A2`` is another source of the password ``A``."""
+} | {f"HASH_{digit}": digit * 64 for digit in "12"}
+"""``A2`` is another source of the password ``A``. ``HASH_1`` and ``HASH_2`` are hashes of unknown passwords."""
 
 # --- in memory ---------------------------------------------------------------------------------------------------------
 
@@ -153,6 +153,7 @@ OF_PODS = {
         f"{name} of a user": values(f"users.shop.{name}", *_SECRETS, good=_CLOSED | _SHOP)
         for name in ("password", "previous", "retired")
     },
+    "hashes of a user": values("users.shop.hashes", *_SECRETS, good=_CLOSED | _SHOP),
     "password of sudo": values("ssh.sudo_password", *_SECRETS),
     "password of sudo on a host": values("hosts.0.ssh.sudo_password", *_SECRETS),
     "password of the CA": values("tls.ca_password", *_SECRETS, good=_CLOSED),
@@ -242,6 +243,17 @@ OF_A_CLUSTER = {
         "users.shop",
         {"role": "app", "password": env("B"), "keys": ["a:*"], "channels": ["a"], "rules": ["-del"]},
         {"role": "readonly", "password": env("B"), "keys": ["b:*"], "channels": ["b"], "rules": ["-set"]},
+        detour=({"users.shop": {"role": "none"}},),
+        says="user-kept",
+        stays=" user shop off ",
+    ),
+    "adopted users": values(
+        "users.shop",
+        *(
+            {"role": "app", "acl": acl, "hashes": source(name)}
+            for source in (env, file, command)
+            for name, acl in (("HASH_1", "~a:* +@read (~b +set)"), ("HASH_2", "~b:* +get"))
+        ),
         detour=({"users.shop": {"role": "none"}},),
         says="user-kept",
         stays=" user shop off ",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from shardwright.app.restore.unfinished import unfinished_findings
 from shardwright.app.session import Session
+from shardwright.app.unmanaged_servers import unmanaged_findings
 
 
 def verify(session: Session) -> None:
@@ -20,6 +21,7 @@ def verify(session: Session) -> None:
     session.find_servers()
     with session.context() as context:
         findings = (*session.findings(), *unfinished_findings(session, context.transport))
+        findings += tuple(unmanaged_findings(session, context.transport))
         session.prove(session.mode.verify(context, extra_findings=findings))
 
 

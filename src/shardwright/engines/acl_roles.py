@@ -65,16 +65,53 @@ def _without_more_than_all(patterns: Sequence[str]) -> Sequence[str]:
     return ("*",) if "*" in patterns else tuple(dict.fromkeys(patterns))
 
 
+def split_rules(text: str) -> tuple[str, ...]:
+    """The rules in a text, as ACL SETUSER takes them: a selector, such as ``(~a:* +get)``, is one rule."""
+    rules: list[str] = []
+    for word in text.split():
+        if rules and is_selector(rules[-1]) and not rules[-1].endswith(")"):
+            rules[-1] += f" {word}"
+        else:
+            rules.append(word)
+    return tuple(rules)
+
+
+def is_selector(rule: str) -> bool:
+    """Whether a rule of `split_rules` is a selector: a further set of rights, apart from the user's root rules."""
+    return rule.startswith("(")
+
+
+def words_of(rules: Iterable[str]) -> tuple[str, ...]:
+    """The single rules, with those inside selectors."""
+    return tuple(word for rule in rules for word in (rule[1:-1].split() if is_selector(rule) else (rule,)))
+
+
 @lru_cache(maxsize=1024)
 def grants(rules: str) -> tuple[frozenset[str], frozenset[str]]:
-    """What rules allow, whatever their wording: patterns of keys and channels, and commands.
+    """What rules allow, whatever their wording: patterns of keys and channels, and the commands of the root rules.
 
-    The patterns include selectors, which shardwright never sets, and `_later_rules`. Results are cached, because most
-    servers of a cluster have the same rules.
+    The patterns include databases, selectors, and `_later_rules`. Results are cached, because most servers of a cluster
+    have the same rules.
     """
-    words = rules.split()
-    patterns = (word.replace("%RW~", "~", 1) for word in words if word[:1] in ("~", "%", "&", "("))
-    return frozenset(patterns) | _later_rules(words), allowed(words)
+    parts = split_rules(rules)
+    root = [rule for rule in parts if not is_selector(rule)]
+    patterns = {rule.replace("%RW~", "~", 1) for rule in root if rule[:1] in ("~", "%", "&")}
+    selectors = (grants(rule[1:].removesuffix(")")) for rule in parts if is_selector(rule))
+    patterns |= {f"({' '.join(sorted(limits | commands))})" for limits, commands in selectors}
+    return frozenset(patterns) | _databases(root) | _later_rules(root), allowed(root)
+
+
+def names_databases(rule: str) -> bool:
+    """Whether a rule says which databases a user may use. Valkey 9.1 has such rules."""
+    return rule in ("alldbs", "resetdbs") or rule.startswith("db=")
+
+
+def _databases(rules: Iterable[str]) -> frozenset[str]:
+    """The last rule for databases decides. Empty if it allows all."""
+    *_, last = "alldbs", *filter(names_databases, rules)
+    if last.startswith("db="):
+        return frozenset(f"db={number}" for number in last.removeprefix("db=").split(","))
+    return frozenset({last} - {"alldbs"})
 
 
 def _later_rules(words: Iterable[str]) -> frozenset[str]:

@@ -6,9 +6,10 @@ versions if any of them has it, and a version that is newer than all tables judg
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 
-from shardwright.engines.acl_roles import first_series, names
+from shardwright.engines.acl_roles import first_series, names, words_of
 from shardwright.engines.directives import is_newer_than_known, newer_advice, tables
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import Problem
@@ -30,6 +31,20 @@ def check_rule(product: str, version: Version | VersionRange, rule: str) -> tupl
         hint = "shardwright knows no newer version, so the servers judge it: they do not start if it is wrong"
         return (Problem(UNCHECKED, rule, found, wanted, hint),)
     return (Problem("rule-unknown", rule, found, wanted, _hint(product, rule, first)),)
+
+
+def engine_rules(product: str, rules: Iterable[str], *, with_modules: bool) -> Iterator[str]:
+    """The rules for commands that `check_rule` can judge, also those in selectors.
+
+    ``+select|0`` limits the first argument, and counts as ``+select``. With modules, unknown names may be theirs.
+    """
+    for word in words_of(rules):
+        if word.startswith(("+", "-")):
+            command = word.partition("|")[0]
+            has_subcommands = any(name.startswith(f"{command[1:].lower()}|") for name in names())
+            rule = word if has_subcommands else command
+            if not with_modules or first_series(product, rule) is not None:
+                yield rule
 
 
 def _reaches(version: Version | VersionRange, series: tuple[int, int]) -> bool:

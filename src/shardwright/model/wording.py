@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 # Control characters except tab and newline, marks that change the writing direction, lone surrogates.
 _UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
@@ -16,6 +17,12 @@ def printable(text: str) -> str:
 def count(number: int, noun: str, plural: str = "") -> str:
     """``1 shard``, ``16,384 slots``."""
     return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
+
+
+def listed(things: Iterable[object], most: int = 6) -> str:
+    """``a, b, c``; a longer list ends with ``and 4 more``."""
+    names = [*map(str, things)]
+    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 
 
 def duration(seconds: float) -> str:

@@ -9,10 +9,11 @@ import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from shardwright.engines.acl_roles import grants
+from shardwright.engines.acl_roles import grants, is_selector, split_rules
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply
+from shardwright.spec.model import UserSpec
 
 ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode"))
 _REPLICATION = {"psync", "replconf", "ping"}
@@ -51,7 +52,8 @@ class User:
 
     def _may(self, commands: set[str]) -> bool:
         """Return whether the root rules and the selectors (in brackets) allow these commands."""
-        return commands <= frozenset().union(*(grants(part.rstrip(") "))[1] for part in self.rules.split("(")))
+        selectors = (rule[1:-1] for rule in split_rules(self.rules) if is_selector(rule))
+        return commands <= frozenset().union(*(grants(rules)[1] for rules in (self.rules, *selectors)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +84,12 @@ class Accounts:
 def hash_of(password: Secret | None) -> str:
     """Return the SHA-256 in hex, as in ACL rules and `Accounts.login_hash`; empty for no password."""
     return _hash(password.reveal().encode()) if password else ""
+
+
+def hashes_of(user: UserSpec) -> tuple[str, ...]:
+    """Return the hashes of all passwords that servers should accept for a user."""
+    adopted = (secret.reveal() for secret in user.hashes if user.enabled)
+    return tuple(dict.fromkeys((*map(hash_of, user.valid), *(h for h in adopted if h != hash_of(user.retired)))))
 
 
 def read_accounts(replies: Sequence[Reply]) -> Accounts | None:

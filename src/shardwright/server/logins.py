@@ -49,6 +49,7 @@ def masked(text: str, security: Security) -> str:
     """Return a text without the cluster's passwords, whether they are plain, quoted, or hashes in ACL rules."""
     given = [login.password for login in security.logins if len(login.password)]
     forms = {form for s in given for form in (s.reveal(), quote(s.reveal()), hash_of(s))}
+    forms |= {secret.reveal() for user in security.users for secret in user.hashes}
     for form in sorted(forms, key=len, reverse=True):
         text = text.replace(form, "***")
     return text
@@ -84,7 +85,9 @@ def accepted(found: users.Users, security: Security) -> AuthState:
     """Return which logins a server or Sentinel with these users accepts, compared with `cluster.yml`."""
     default = found[DEFAULT]
     ours = {hash_of(secret): given for given, secret in passwords(security).items()}
-    takes = {ours[h] for h in default.hashes if h in ours} | ({Credential.NOTHING} if default.open else set())
+    takes = {ours[h] for h in default.hashes if h in ours}
+    if default.open and not security.open:  # otherwise there is nothing to close
+        takes.add(Credential.NOTHING)
     return AuthState(
         frozenset(takes),
         len(default.hashes - ours.keys()),

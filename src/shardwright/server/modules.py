@@ -59,12 +59,6 @@ def is_module_setting(name: str) -> bool:
     return not any(table.get(name) for product in ("redis", "valkey") for table in tables(product))
 
 
-def as_entries(lists: Iterable[Sequence[ModuleState] | None]) -> tuple[Module, ...]:
-    """The entries of `cluster.yml` for the modules that these servers have loaded, each once."""
-    loaded = {module.name: module for modules in lists for module in modules or ()}
-    return tuple(Module(one.path, arguments=one.arguments) for one in loaded.values() if one.path.startswith("/"))
-
-
 def entry_of(loaded: ModuleState, wanted: Iterable[Module]) -> Module | None:
     """The entry of `cluster.yml` that stands for a loaded module: it has the same path or name."""
     return next((one for one in wanted if one.path == loaded.path or loaded.name in own_names(one.name)), None)

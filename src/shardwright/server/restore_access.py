@@ -43,7 +43,7 @@ def is_restoring(security: Security) -> bool:
 
 def _password(security: Security, cluster: str) -> Secret:
     login = security.login
-    if login is None:
+    if login is None or security.open:
         text = "the cluster has no password, so clients could read and write while the backup is restored"
         hint = (
             "add security.password to cluster.yml; or deploy, keep clients out yourself, and run: "

@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from shardwright.engines import quote
-from shardwright.engines.acl_roles import grants
+from shardwright.engines.acl_roles import grants, names_databases, split_rules
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
-from shardwright.server.accounts import User, hash_of
+from shardwright.server.accounts import User, hash_of, hashes_of
 from shardwright.server.commands import acl_set_user
 from shardwright.spec.model import Security, UserSpec
 
@@ -46,7 +46,7 @@ def to_limit(found: Users, security: Security) -> frozenset[str]:
 
 def unnamed_passwords(found: Users, security: Security) -> frozenset[str]:
     """Return the users, except `default`, that can log in with a password that `cluster.yml` does not name."""
-    known = {user.name: {hash_of(login.password) for login in user.logins} for user in security.others if user.enabled}
+    known = {user.name: {*hashes_of(user), hash_of(user.retired)} for user in security.others if user.enabled}
     return frozenset(name for name, hashes in known.items() if name in found and found[name].hashes - hashes)
 
 
@@ -58,7 +58,7 @@ def is_limited(security: Security) -> bool:
 def set_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:
     """Give users their rules and passwords. Each command works completely or not at all, and removes no password."""
     return tuple(
-        acl_set_user(user.name, "on", *_ANEW, *user.rules, *(Secret(f"#{hash_of(s)}") for s in user.valid))
+        acl_set_user(user.name, "on", *_ANEW, *user.rules, *(Secret(f"#{one}") for one in hashes_of(user)))
         if user.enabled
         else acl_set_user(user.name, "off")
         for user in _named(security, names)
@@ -73,7 +73,7 @@ def limit_commands(security: Security, names: Collection[str]) -> tuple[Command,
 def lines(security: Security) -> Iterator[str]:
     """Return the `user` lines of a server's configuration. `default` has none if ``requirepass`` is enough."""
     if is_limited(security) or security.previous is not None:
-        yield _line(security.default)
+        yield _line(security.default, is_open=security.open)
     yield from map(_line, security.others)
 
 
@@ -96,7 +96,7 @@ def _limit(user: UserSpec) -> Command:
 def _is_set(found: User | None, user: UserSpec) -> bool:
     if found is None or not user.enabled:
         return found is not None
-    takes = {hash_of(secret) for secret in user.valid} <= found.hashes
+    takes = {*hashes_of(user)} <= found.hashes
     return found.active and not found.open and takes and _has_rules(found, user)
 
 
@@ -107,10 +107,14 @@ def _exceeds(found: User, user: UserSpec) -> bool:
 
 
 def _has_rules(found: User, user: UserSpec) -> bool:
-    return grants(found.rules) == grants(" ".join(user.rules))
+    """Databases count only if `cluster.yml` names some: older servers would reject the rule that resets them."""
+    rules = split_rules(found.rules)
+    if not any(map(names_databases, user.rules)):
+        rules = tuple(rule for rule in rules if not names_databases(rule))
+    return grants(" ".join(rules)) == grants(" ".join(user.rules))
 
 
-def _line(user: UserSpec) -> str:
-    hashes = (f"#{hash_of(secret)}" for secret in user.valid)
-    words = (user.name, "on" if user.enabled else "off", *hashes, *user.rules)
+def _line(user: UserSpec, *, is_open: bool = False) -> str:
+    passwords = ("nopass",) if is_open else (f"#{one}" for one in hashes_of(user))
+    words = (user.name, "on" if user.enabled else "off", *passwords, *user.rules)
     return " ".join(("user", *(quote(word) if {*word} & {*"\"'\\"} else word for word in words)))

@@ -9,29 +9,38 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict
 from ipaddress import ip_address
+from types import MappingProxyType
 
 from shardwright.spec.model import ClusterSpec, HostSpec, Mode, Persistence
 from shardwright.spec.names import LOCAL
 from shardwright.spec.scaffold import scalar
+from shardwright.spec.tls_model import Tls
 
+Fields = Mapping[str, object]
+Users = Mapping[str, Fields]
+_NO_USERS: Users = MappingProxyType({})
 _DEFAULT_PERSISTENCE = Persistence()
 _DOMAINS = "none, host, rack or zone"
 _SSH = "# ssh: {user: deploy, key: ~/.ssh/id_ed25519} # without this line, your ssh configuration decides"
 
 
-def adopted_text(spec: ClusterSpec, password: str, door: str) -> str:
+def adopted_text(
+    spec: ClusterSpec, password: Fields, door: str, users: Users = _NO_USERS, *, system: bool = False
+) -> str:
     """The text of `cluster.yml` for `spec`.
 
     Args:
         spec: spec of the adopted cluster.
         password: where the password is, as ``{env: NAME}``; empty for none.
         door: address of the first node that was queried.
+        users: the fields of each user.
+        system: whether servers on loopback are a service of this machine, and not a user's own processes.
     """
     local = all(ip_address(h.address).is_loopback for h in spec.hosts)
     parts = [
         *_head(spec, door),
         *([] if spec.mode is Mode.STANDALONE else [f"spread: {spec.spread.value} # as it is now: {_DOMAINS}"]),
-        *(_this_machine(spec) if local else ["", _SSH]),
+        *(_this_machine(spec, system) if local else ["", _SSH]),
         "",
         *_hosts(spec, local),
         "",
@@ -39,11 +48,15 @@ def adopted_text(spec: ClusterSpec, password: str, door: str) -> str:
         *_modules(spec),
         *_persistence(spec.persistence),
         *_security(spec, password),
+        *_users(users),
+        *_tls(spec.tls),
     ]
     return "\n".join(parts) + "\n"
 
 
-def adopted_pods_text(spec: ClusterSpec, password: str, labels: str, section: Mapping[str, object]) -> str:
+def adopted_pods_text(
+    spec: ClusterSpec, password: Fields, labels: str, section: Fields, users: Users = _NO_USERS
+) -> str:
     """The text of `cluster.yml` for a cluster whose data will move to new pods.
 
     Args:
@@ -51,6 +64,7 @@ def adopted_pods_text(spec: ClusterSpec, password: str, labels: str, section: Ma
         password: where the password is, as ``{env: NAME}``; empty for none.
         labels: the labels of its pods.
         section: the fields of `kubernetes`.
+        users: the fields of each user.
     """
     parts = [
         *_head(spec, labels),
@@ -63,6 +77,7 @@ def adopted_pods_text(spec: ClusterSpec, password: str, labels: str, section: Ma
         *_modules(spec),
         *_persistence(spec.persistence),
         *_security(spec, password),
+        *_users(users),
     ]
     return "\n".join(parts) + "\n"
 
@@ -90,7 +105,9 @@ def _head(spec: ClusterSpec, door: str) -> list[str]:
     return [*lines, f"bus_offset: {spec.bus_offset}"] if spec.bus_offset != 10_000 else lines
 
 
-def _this_machine(spec: ClusterSpec) -> list[str]:
+def _this_machine(spec: ClusterSpec, system: bool) -> list[str]:
+    if system:
+        return ["", "service_manager: auto # a service of this machine: a deploy uses sudo"]
     return [
         "",
         "ssh: {sudo: false}",
@@ -109,7 +126,8 @@ def _hosts(spec: ClusterSpec, local: bool) -> list[str]:
 
 
 def _host(host: HostSpec, local: bool) -> str:
-    fields = [f"name: {host.name}", f"address: {json.dumps(host.address) if ':' in host.address else host.address}"]
+    addresses = (("address", host.address), ("announce", host.announce))
+    fields = [f"name: {host.name}", *(f"{name}: {json.dumps(ip) if ':' in ip else ip}" for name, ip in addresses if ip)]
     fields += [f"hostname: {host.hostname}"] if host.hostname else []
     fields += [f"zone: {scalar(host.zone)}"] if host.zone else []
     fields += [f"connect: {json.dumps(LOCAL)}"] if local else []
@@ -125,8 +143,9 @@ def _settings(spec: ClusterSpec) -> list[str]:
 
 
 def _modules(spec: ClusterSpec) -> list[str]:
-    rows = [f"  - {{path: {scalar(one.path)}, arguments: {json.dumps(one.arguments)}}}" for one in spec.modules]
-    return ["modules: # add their settings; new servers need the same files", *rows] if rows else []
+    entries = ({"path": one.path, "arguments": one.arguments, "settings": dict(one.settings)} for one in spec.modules)
+    rows = [f"  - {_flow(entry)}" for entry in entries]
+    return ["modules: # new hosts need the same files", *rows] if rows else []
 
 
 def _persistence(kept: Persistence) -> list[str]:
@@ -136,7 +155,21 @@ def _persistence(kept: Persistence) -> list[str]:
     return [f"persistence: {{aof: {str(kept.aof).lower()}, fsync: {json.dumps(kept.fsync)}, save: [{save}]}}"]
 
 
-def _security(spec: ClusterSpec, password: str) -> list[str]:
+def _security(spec: ClusterSpec, password: Fields) -> list[str]:
     if password:
-        return [f"security: {{password: {password}}}"]
+        return [f"security: {{password: {_flow(password)}}}"]
     return ["security: {open: true} # no password, as it was found"] if spec.security.open else []
+
+
+def _users(users: Users) -> list[str]:
+    lines = ["users: # shardwright explain users"] if users else []
+    for name, fields in users.items():
+        lines += [f"  {scalar(name)}:", *(f"    {field}: {_flow(value)}" for field, value in fields.items() if value)]
+    return lines
+
+
+def _tls(tls: Tls | None) -> list[str]:
+    if tls is None:
+        return []
+    names = ("ca", "cert", "key", "auth_clients", "port_offset", "plain", "certificate_users", "peer_name")
+    return ["tls:", *(f"  {name}: {_flow(value)}" for name in names if (value := getattr(tls, name)))]

@@ -93,6 +93,7 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("users", "*", "password"): PasswordSection,
     ("users", "*", "previous"): PasswordSection,
     ("users", "*", "retired"): PasswordSection,
+    ("users", "*", "hashes"): PasswordSection,
     ("tls",): TlsSection,
     ("tls", "ca_password"): PasswordSection,
     ("exporter",): ExporterSection,

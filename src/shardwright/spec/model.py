@@ -175,7 +175,8 @@ class Persistence:
 class UserSpec:
     """One user of the servers. They accept `previous` as well as `password`, and reject `retired`.
 
-    `rules` are the user's ACL rules for keys, channels and commands.
+    `rules` are the user's ACL rules for keys, channels and commands. `hashes` are the SHA-256 of further passwords,
+    which shardwright does not know.
     """
 
     name: str
@@ -184,6 +185,7 @@ class UserSpec:
     previous: Secret | None = None
     retired: Secret | None = None
     rules: tuple[str, ...] = ()
+    hashes: tuple[Secret, ...] = ()
 
     @property
     def enabled(self) -> bool:
@@ -238,8 +240,13 @@ class Security:
 
     @property
     def closed(self) -> bool:
-        """Whether servers reject clients without a password."""
+        """Whether servers have passwords. They reject clients without one, unless `open` is set beside `users`."""
         return self.password is not None or bool(self.users)
+
+    @property
+    def requires_login(self) -> bool:
+        """Whether servers reject clients without a password."""
+        return self.closed and not self.open
 
     @property
     def login(self) -> Login | None:
@@ -258,7 +265,7 @@ class Security:
         return tuple(dict.fromkeys(login for user in users for login in user.logins))
 
     def _first(self, role: Role) -> UserSpec:
-        return next((user for user in self.others if user.role is role), self.default)
+        return next((user for user in self.others if user.role is role and user.valid), self.default)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 _SECRET = re.compile(r"pass|secret|token|requirepass|auth", re.IGNORECASE)
 _SECRET_FIELDS = ("password", "previous", "retired", "env", "file", "secret", "command", "open")
-_USER_FIELDS = (*_SECRET_FIELDS, "role", "keys", "channels", "rules")
+_USER_FIELDS = (*_SECRET_FIELDS, "role", "keys", "channels", "rules", "acl", "hashes")
 _SECTIONS = ("tls", "users", "ssh")
 """Fields of the top level that people put under `security`."""
 _NULLS = ("", "~", "null", "Null", "NULL")

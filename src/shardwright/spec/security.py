@@ -7,6 +7,7 @@ length of a password, never the password. A password is required unless all addr
 
 from __future__ import annotations
 
+import hashlib
 import ipaddress
 import os
 import re
@@ -15,7 +16,8 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path as FilePath
 
-from shardwright.engines import check_password
+from shardwright.engines import Role, check_password
+from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.spec import password_command
 from shardwright.spec.checks import ssh_of
@@ -87,6 +89,20 @@ def read_password(draft: Draft, source: PasswordSection, at: Path, env: Mapping[
     return Secret(text)
 
 
+def read_hashes(draft: Draft, source: PasswordSection, at: Path, env: Mapping[str, str] | None) -> tuple[Secret, ...]:
+    """Reads the SHA-256 of passwords, from one line with blanks between them. `env` works as in `check`."""
+    if not is_given(source):
+        return ()
+    text = hashlib.sha256(UNREAD.encode()).hexdigest() if env is None else _read(draft, source, at, env)
+    if text is None:
+        return ()
+    hashes = [word.removeprefix("#").lower() for word in text.split()]
+    if not hashes or not all(re.fullmatch(r"[0-9a-f]{64}", one) for one in hashes):
+        found, wanted = f"text of {len(text)} characters, not shown", "hashes of 64 hex digits, as ACL LIST shows them"
+        draft.refuse("user-hashes-malformed", at, found, wanted, "for a password itself, use the field password")
+    return tuple(map(Secret, hashes))
+
+
 def is_given(source: PasswordSection) -> bool:
     """Whether the file gives a source for this password."""
     return bool(source.env or source.file or source.secret or source.command)
@@ -126,10 +142,13 @@ def _stray_characters(text: str) -> str:
 
 def _whether(draft: Draft, section: SecuritySection) -> None:
     """Checks whether a password is required."""
-    given = is_given(section.password) or bool(draft.sections.get("users"))  # `spec.users` checks these
+    users = draft.sections.get("users") or {}  # `spec.users` checks these
+    given = is_given(section.password) or bool(users)
     loopback = bool(draft.hosts) and all(ipaddress.ip_address(h.address).is_loopback for _, h in draft.hosts)
-    if given and section.open:
+    if is_given(section.password) and section.open:
         draft.refuse("password-and-open", ("security", "open"), "a password and open: true", "one of them")
+    elif users and section.open and (hint := _open_with_users(draft, users)):
+        draft.refuse("password-and-open", ("security", "open"), "users and open: true", "one of them", hint)
     elif section.open and not loopback:
         hint = (
             "anyone who reaches the ports can read and change all data; make sure that a firewall admits only your "
@@ -143,6 +162,17 @@ def _whether(draft: Draft, section: SecuritySection) -> None:
         draft.refuse(
             "password-missing", ("security",), "no password, and addresses beyond loopback", "a password", hint
         )
+
+
+def _open_with_users(draft: Draft, users: Mapping[str, UserSection]) -> str:
+    """What to do if `default` can't stay open beside these users; empty if it can."""
+    if draft.on_kubernetes:
+        return "pods with users need a password for the user default"
+    if DEFAULT in users and users[DEFAULT].role == Role.NONE:
+        return "remove open: the user default is switched off"
+    if not any(user.role == Role.OPERATOR and is_given(user.password) for user in users.values()):
+        return "to keep the user default open, add a user with role operator and a password"
+    return ""
 
 
 def ssh_login(draft: Draft, section: SshSection) -> Ssh:

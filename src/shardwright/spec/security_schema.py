@@ -13,7 +13,7 @@ from shardwright.spec import names
 from shardwright.spec.names import refuse
 from shardwright.spec.section import PathText, Section
 from shardwright.spec.tls_model import AuthClients
-from shardwright.spec.user_rules import pattern, rule
+from shardwright.spec.user_rules import acl_text, pattern, rule
 from shardwright.spec.value_limits import Between, word
 
 HostPath = Annotated[str, AfterValidator(names.host_path)]
@@ -105,6 +105,10 @@ class UserSection(Section):
     rules: list[Annotated[str, AfterValidator(rule)]] = Field(
         default=[], description="commands to allow and deny after those of the role"
     )
+    acl: Annotated[str, AfterValidator(acl_text)] = Field(
+        default="", description="ACL rules in place of those of the role"
+    )
+    hashes: PasswordSection = Field(default=_no_password(), description="where the SHA-256 of its passwords are")
 
 
 class TlsSection(Section):

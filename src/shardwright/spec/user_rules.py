@@ -7,7 +7,26 @@ from __future__ import annotations
 
 import re
 
+from shardwright.engines.acl_roles import is_selector, split_rules, words_of
 from shardwright.spec.names import quoted, refuse
+
+_ACL_WORD = re.compile(
+    r"(%(R|W|RW)~|[~&])[^\x00-\x20\x7f]*|[+-][@\w.|-]+|db=\d+(,\d+)*|alldbs|resetdbs|resetchannels|skip-sanitize-payload"
+)
+"""The words in which ACL LIST states rights."""
+
+
+def acl_text(text: str) -> str:
+    """Rights as ACL LIST prints them, without name, flags and passwords; raises a pydantic error for anything else."""
+    rules = split_rules(text)
+    if any(is_selector(rule) and not rule.endswith(")") for rule in rules):
+        raise refuse("rule-malformed", "a ( without its )", "selectors such as (~shop:* +get)")
+    for number, word in enumerate(words_of(rules), 1):
+        if not _ACL_WORD.fullmatch(word):
+            found = f"word {number}, not shown"  # it may be a password
+            wanted = "rights as ACL LIST prints them, such as  ~shop:* &* +@read"
+            raise refuse("rule-malformed", found, wanted, "leave out the name, on, nopass and all passwords")
+    return " ".join(rules)
 
 
 def pattern(text: str) -> str:

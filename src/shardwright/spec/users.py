@@ -9,15 +9,15 @@ import re
 from collections.abc import Mapping
 
 from shardwright.engines import Role, VersionRange, engine_of
-from shardwright.engines.acl_roles import acl_rules
-from shardwright.engines.rules import UNCHECKED, check_rule
+from shardwright.engines.acl_roles import acl_rules, split_rules
+from shardwright.engines.rules import UNCHECKED, check_rule, engine_rules
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import UserSpec
 from shardwright.spec.names import quoted
 from shardwright.spec.schema import EngineSection
-from shardwright.spec.security import FIELDS, is_given, passwords
+from shardwright.spec.security import FIELDS, is_given, passwords, read_hashes
 from shardwright.spec.security_schema import SecuritySection, UserSection
 
 LINKS = "+replconf"
@@ -39,22 +39,31 @@ def check(draft: Draft, env: Mapping[str, str] | None, default: Mapping[str, Sec
     if sections:
         if env is not None:
             _apart(draft, users, default)
-        _ways_in(draft, {user.name: user.role for user in users}, "password" in default)
+        known = {
+            name for name, section in sections.items() if is_given(section.password) or not is_given(section.hashes)
+        }
+        _ways_in(draft, {user.name: user.role for user in users if user.name in known}, "password" in default)
     return users
 
 
+def is_user_name(name: str) -> bool:
+    """Whether `cluster.yml` accepts this name for a user."""
+    return _NAME.fullmatch(name) is not None
+
+
 def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] | None) -> UserSpec:
-    if not _NAME.fullmatch(name):
+    if not is_user_name(name):
         wanted = "1 to 64 of letters, digits, '.', '_', '@' and '-', a letter or digit first"
         draft.refuse("user-name-malformed", ("users", name), quoted(name), wanted, key=True)
-    role, given = Role(section.role), [field for field in FIELDS if is_given(getattr(section, field))]
+    role, given = Role(section.role), [field for field in (*FIELDS, "hashes") if is_given(getattr(section, field))]
     if name == DEFAULT and given:
         hint = "the passwords of the user default belong there"
-        draft.refuse("user-default-password", ("users", name, given[0]), "a password", f"security.{given[0]}", hint)
+        wanted = f"security.{given[0] if given[0] in FIELDS else 'password'}"
+        draft.refuse("user-default-password", ("users", name, given[0]), "a password", wanted, hint)
     elif role is Role.NONE and given:
         hint = "a user with role none can't log in: remove the line"
         draft.refuse("user-off-password", ("users", name, given[0]), "a password", "none", hint)
-    elif role is not Role.NONE and name != DEFAULT and "password" not in given:
+    elif role is not Role.NONE and name != DEFAULT and "password" not in given and not _needs_only_hashes(section):
         hint = f"add  password: {{env: {re.sub('[^A-Z0-9]', '_', name.upper())}_PASSWORD}}"
         draft.refuse("user-password-missing", ("users", name), "no password", "a password", hint)
     found = {} if name == DEFAULT else passwords(draft, section, ("users", name), env)
@@ -63,16 +72,31 @@ def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] 
     if engine is not None:
         _rules(draft, name, section, product, VersionRange.parse(engine.version))
     links = (LINKS,) if name == DEFAULT and role is not Role.NONE else ()
-    rules = acl_rules(role, product, section.keys, section.channels, (*section.rules, *links))
-    return UserSpec(name, role, rules=rules, **found)
+    further = (*section.rules, *links)
+    rules = acl_rules(role, product, section.keys, section.channels, further)
+    if section.acl:
+        rules = (*split_rules(section.acl), *further)
+    hashes = read_hashes(draft, section.hashes, ("users", name, "hashes"), env)
+    return UserSpec(name, role, rules=rules, hashes=hashes, **found)
+
+
+def _needs_only_hashes(section: UserSection) -> bool:
+    """Replicas and exporters get their password from shardwright, so it must know that."""
+    return is_given(section.hashes) and section.role not in (Role.REPLICATION, Role.EXPORTER)
 
 
 def _rules(draft: Draft, name: str, section: UserSection, product: str, versions: VersionRange) -> None:
     """Checks that the engine has the commands and categories in the rules of a user."""
-    for index, rule in enumerate(section.rules):
+    at = ("users", name)
+    if section.acl and (section.keys is not None or section.channels is not None):
+        hint = "write the patterns into acl, such as  ~shop:* &shop:*"
+        draft.refuse("rule-malformed", (*at, "acl"), "acl beside keys or channels", "one of them", hint)
+    own = engine_rules(product, split_rules(section.acl), with_modules=bool(draft.sections.get("modules")))
+    places = [((*at, "rules", index), rule) for index, rule in enumerate(section.rules)]
+    for place, rule in (*places, *(((*at, "acl"), rule) for rule in own)):
         for problem in check_rule(product, versions, rule):
             add = draft.warn if problem.code == UNCHECKED else draft.refuse
-            add(problem.code, ("users", name, "rules", index), problem.found, problem.wanted, problem.hint)
+            add(problem.code, place, problem.found, problem.wanted, problem.hint)
 
 
 def _apart(draft: Draft, users: tuple[UserSpec, ...], default: Mapping[str, Secret]) -> None:

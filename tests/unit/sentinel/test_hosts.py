@@ -16,10 +16,13 @@ from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ServiceManager
 
+SETTINGS = {"port": "6379", "appendonly": "yes", "appendfsync": "everysec", "save": ""}
+
 
 def standalone() -> str:
-    state = State({A: server(A, at=("10.0.0.9", 6379))}, {}, {})
-    return adopted_text(sentinel_spec("cache", state, None).spec, "", "10.0.0.9:6379")
+    state = State({A: server(A, at=("10.0.0.9", 6379), settings=SETTINGS)}, {}, {})
+    text = adopted_text(sentinel_spec("cache", state, None, add_sentinels=True).spec, {}, "10.0.0.9:6379")
+    return text.replace("192.0.2.", "10.0.0.")
 
 
 def environment(text: str) -> Environment:

@@ -28,7 +28,7 @@ PASSWORD = "0123456789abcdef0123456789abcdef"
 
 def written(spec: ClusterSpec) -> ClusterSpec:
     """What the loader makes of the text for `spec`."""
-    source = "{env: PASSWORD}" if spec.security.password is not None else ""
+    source = {"env": "PASSWORD"} if spec.security.password is not None else {}
     text = adopted_text(spec, source, "10.0.0.1:6379")
     return loads(text, directory=Path("/nowhere"), env={"PASSWORD": PASSWORD})[0]
 
@@ -73,7 +73,7 @@ def test_names_for_clients_are_kept() -> None:
 
 def test_the_text_says_no_password() -> None:
     spec = adopted_spec("c", discovered(SIX), password=Secret(PASSWORD)).spec
-    assert PASSWORD not in adopted_text(spec, "{env: PASSWORD}", "10.0.0.1:6379")
+    assert PASSWORD not in adopted_text(spec, {"env": "PASSWORD"}, "10.0.0.1:6379")
 
 
 def test_adopted_members_stay_on_their_hosts() -> None:
@@ -125,11 +125,11 @@ def test_persistence_is_mapped_to_its_section() -> None:
     assert first_plan(spec, seen).empty
 
 
-def test_a_setting_of_one_node_alone_is_told_and_not_written() -> None:
+def test_a_setting_of_one_node_alone_is_a_loss() -> None:
     seen = discovered([replace(SIX[0], settings={"maxmemory": "1000000"}), *SIX[1:]])
     adoption = adopted_spec("c", seen)
-    told = next(f for f in adoption.findings if f.code == "adopt-setting-differs")
-    assert "1000000 on 10.0.0.1:6379" in told.message
+    (loss,) = adoption.losses
+    assert (loss.name, "1000000 on 10.0.0.1:6379" in loss.message) == ("maxmemory", True)
     assert dict(adoption.spec.settings) == AS_SERVERS_HAVE_IT
     assert first_plan(written(adoption.spec), seen).empty
 
@@ -211,7 +211,7 @@ def test_all_reasons_are_said_at_once() -> None:
 def test_a_placeholder_is_a_mistake_in_the_file(old: str, placeholder: str) -> None:
     view = ServerView((old, 6379), None, False, True, 0, 0, 0, "valkey", "9.1.2", defaults(SIX[0]))
     state = State({Seat(f"{old}:6379", old): view}, {}, {})
-    text = adopted_text(sentinel_spec("c", state, None, add_sentinels=True).spec, "", old)
+    text = adopted_text(sentinel_spec("c", state, None, add_sentinels=True).spec, {}, old)
     with pytest.raises(SpecError) as caught:
         loads(text)
     assert [problem.code for problem in caught.value.problems] == ["address-placeholder"] * 3

@@ -10,13 +10,14 @@ settings that differ between nodes, or two members of a shard on one host.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
 from shardwright.app.environment import topology_of
 from shardwright.engines import Version
 from shardwright.errors import merged
+from shardwright.model.loss import Loss
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Plan
 from shardwright.model.report import Finding, Severity
@@ -32,21 +33,26 @@ from shardwright.modes.cluster.plan.reshard import TOLERANCE
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.settings.adopt_settings import AdoptedSettings, adopted_settings
 from shardwright.platforms.hosts.seats import endpoints_of
-from shardwright.server.modules import as_entries
 from shardwright.server.running_settings import ServerFacts
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Product, Security
 
 
 @dataclass(frozen=True, slots=True)
 class AdoptedSpec:
-    """The spec, and findings for the user, the most severe first."""
+    """The spec; findings for the user, the most severe first; and what the spec can't express."""
 
     spec: ClusterSpec
     findings: tuple[Finding, ...]
+    losses: tuple[Loss, ...] = ()
 
 
 def adopted_spec(
-    name: str, seen: Observation, *, password: Secret | None = None, unlike: Collection[Seat] = ()
+    name: str,
+    seen: Observation,
+    *,
+    password: Secret | None = None,
+    unlike: Collection[Seat] = (),
+    encrypted: bool = False,
 ) -> AdoptedSpec:
     """Return the spec that describes the cluster in `seen`.
 
@@ -55,12 +61,13 @@ def adopted_spec(
         seen: views of all members, with every setting in `running_settings.readable_settings`.
         password: the password that the members accepted.
         unlike: nodes that have another password for replication.
+        encrypted: whether the nodes were reached with TLS. Their ports are the TLS ports then.
 
     Raises:
         PlanError: a spec can't describe this cluster; lists every reason.
     """
     state = merge_views(seen)
-    found = [*refusals(state)]
+    found = [*refusals(state, encrypted=encrypted)]
     if found:
         raise merged(found, subject="preconditions of an adoption")
     teams = members_of(state)
@@ -72,8 +79,13 @@ def adopted_spec(
         *_placement(spec, teams),
         *access_findings(spec, unlike),
     ]
+    return AdoptedSpec(spec, gravest_first(notes), settings.losses)
+
+
+def gravest_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Sort findings by their severity."""
     order = list(Severity)[::-1]
-    return AdoptedSpec(spec, tuple(sorted(notes, key=lambda finding: order.index(finding.severity))))
+    return tuple(sorted(findings, key=lambda finding: order.index(finding.severity)))
 
 
 def _spec(
@@ -93,7 +105,6 @@ def _spec(
         persistence=settings.persistence,
         security=Security(password, open=password is None and not loopback),
         spread=_spread(hosts, teams),
-        modules=as_entries(node.view.modules for node in nodes),
     )
 
 
@@ -216,7 +227,7 @@ def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Fin
         "adopt-hosts-not-managed",
         Severity.INFO,
         spec.name,
-        "plan, apply, verify and drift now work on this cluster. shardwright does not manage the files and services "
-        "of its hosts, and deploy/cluster.py refuses ports that another service uses",
-        "to hand the hosts over to shardwright, replace them by new ones, one at a time",
+        "plan, apply, verify and drift now work on these servers. shardwright does not manage their files and "
+        "services yet, so no guard keeps a crashed primary from erasing newer writes on its replicas",
+        "to hand the hosts over, see  shardwright explain adopt",
     )

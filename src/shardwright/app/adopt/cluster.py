@@ -1,37 +1,40 @@
 """`shardwright adopt`: writes an environment that matches a running cluster, so that the first plan is empty.
 
-Before the text is written to disk, it is loaded and planned against the same view of the cluster that it was made from.
-If that plan is not empty, the user sees its steps. Zones can't be seen from outside, so a comment asks the user to add
-them.
+Before the text is written to disk, it is loaded. Then it is planned against the running servers. If that plan is not
+empty, the user sees its steps. Zones can't be seen from outside, so a comment asks the user to add them.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
-from contextlib import closing
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
-from shardwright.adapters.undeclared_seats import AnnouncedAddresses
-from shardwright.app.adopt.adopted_spec import AdoptedSpec, adopted_spec, first_plan
-from shardwright.app.adopt.sentinels import first_sentinel_plan, sentinel_spec
-from shardwright.errors import PlanError, Problem, SpecError
+from shardwright.app.adopt.adopted_spec import AdoptedSpec
+from shardwright.app.adopt.environment_files import earlier_passwords, loaded, write_environment
+from shardwright.app.adopt.look import look
+from shardwright.app.adopt.tls import TlsClient, TlsFiles, missing_keys
+from shardwright.app.adopt.users import Access
+from shardwright.app.adopt.whole_spec import on_hosts
+from shardwright.app.environment import Environment
+from shardwright.app.request import Request
+from shardwright.app.session import Session
+from shardwright.errors import Problem, SpecError
+from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
 from shardwright.model.option_words import for_environment
 from shardwright.model.plan import Plan
+from shardwright.model.run import Command
 from shardwright.model.secret import Secret
+from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count
-from shardwright.modes.cluster.control.discover import discover
-from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
+from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.spec.addresses import PLACEHOLDERS
 from shardwright.spec.adopted_text import adopted_text
-from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec, Domain, Mode
 from shardwright.spec.regular_files import read_regular
-from shardwright.spec.scaffold import refuse_existing, write_pair
+from shardwright.spec.scaffold import refuse_existing
 from shardwright.spec.security import MAX_FILE, ask_for, password_line
 
 _POD = re.compile(r"([^.]*)\.(svc|pod)(\.|$)")
@@ -43,6 +46,7 @@ class PasswordSource:
 
     variable: str = ""
     file: Path | None = None
+    user: str = DEFAULT
 
     def read(self, env: Mapping[str, str]) -> Secret | None:
         """Return the password; None if there is none.
@@ -63,21 +67,24 @@ class PasswordSource:
             found = f"{self.file}: {getattr(error, 'strerror', '') or 'not text in UTF-8'}"
             raise _wrong("password-file", found, "a file with one line") from error
 
-    def section(self) -> str:
-        """Return the source as a spec has it; empty if there is no password."""
-        if self.variable:
-            return f"{{env: {self.variable}}}"
-        return f"{{file: {self.file.absolute()}}}" if self.file is not None else ""
+    def access(self, env: Mapping[str, str], home: Path) -> Access:
+        """Return the login, for the environment in `home`. Raises the errors of `read`, and ``password-missing``."""
+        password = self.read(env)
+        if password is None and self.user != DEFAULT:
+            raise _wrong("password-missing", f"no password for the user {self.user}", "its variable or file")
+        file = {"file": str(self.file.absolute())} if self.file is not None else {}
+        source = {"env": self.variable} if self.variable else file
+        return Access(Login(password, self.user) if password else None, source, earlier_passwords(home))
 
 
 @dataclass(frozen=True, slots=True)
 class AdoptResult:
-    """The files that were written, the spec with its findings, and what the first apply would do."""
+    """The files that were written, cluster.yml first; the spec with its findings; what the first apply would do."""
 
-    files: tuple[Path, Path]
+    files: tuple[Path, ...]
     adoption: AdoptedSpec
     plan: Plan | None
-    """None if the file has hosts or Sentinels that do not run yet."""
+    """None if the file has hosts or Sentinels that do not run yet, or names keys that the user must copy first."""
 
 
 def adopt_environment(
@@ -89,70 +96,51 @@ def adopt_environment(
     env: Mapping[str, str],
     force: bool = False,
     add_sentinels: bool = False,
+    drop: Collection[str] = (),
+    tls: TlsFiles | None = None,
 ) -> AdoptResult:
     """Write `directory`/`name` for the cluster of the node at `address`. Change nothing else.
 
     Args:
-        address: ``HOST:PORT`` of any cluster node, of a Sentinel, or of a standalone server.
+        address: ``HOST:PORT`` of any cluster node, of a Sentinel, or of a server without Sentinels.
         directory: the directory of all environments: ``inventories``.
         name: name of the environment and of the cluster.
-        source: where the cluster's password is.
+        source: the user to log in as, and where its password is.
         env: environment variables, which may have the password.
         force: overwrite existing files.
         add_sentinels: write three new hosts for a single server.
+        drop: names of the losses that the user accepts.
+        tls: the files to connect with; None: without TLS.
 
     Raises:
-        SpecError: ``adopt-address``, ``adopt-pods``, ``environment-exists``, or the password can't be read.
+        SpecError: ``adopt-address``, ``adopt-pods``, ``environment-exists``, or a file or variable can't be read.
         ObservationError: the node gave no view.
         PlanError: a spec can't describe this cluster; lists every reason.
     """
-    door = _door(address)
+    door, home = _door(address), directory / name
     refuse_existing(directory, name, force=force)
-    password = source.read(env)
-    adoption, planner = _look(door, name, password, add_sentinels)
-    home = directory / name
-    text = adopted_text(adoption.spec, source.section(), address)
+    access, client = source.access(env, home), TlsClient(tls) if tls else None
+    found = look(door, name, access.login, client, add_sentinels=add_sentinels)
+    whole = on_hosts(found, access, client, drop)
+    adoption, users = whole.adoption, whole.users
+    text = adopted_text(adoption.spec, users.password, address, users.entries, system=whole.system)
     checked = text.replace("{name: new", "{name: host") if add_sentinels else text  # no placeholders by these names
-    plan = planner(loaded(checked, home, env))
-    return AdoptResult(write_pair(home, text), adoption, plan)
+    spec = loaded(checked, whole.files, env)
+    if keys := {home / target: origin for origin, target in whole.keys if not (home / target).exists()}:
+        adoption = replace(adoption, findings=(*adoption.findings, missing_keys(keys)))
+    is_running = adoption.spec.mode is not Mode.SENTINEL or adoption.spec.sentinel is not None
+    plan = _first_plan(spec) if is_running and not whole.keys else None
+    return AdoptResult(write_environment(home, text, whole.files), adoption, plan)
 
 
-def _look(
-    door: tuple[str, int], name: str, password: Secret | None, add_sentinels: bool
-) -> tuple[AdoptedSpec, Callable[[ClusterSpec], Plan | None]]:
-    """Return the spec for whatever runs at `door`, and a function that makes the first plan for it."""
-    places = AnnouncedAddresses()
-    first = places.seat_at(*door, 0)
-    # With the user's name, a Sentinel that has no password accepts the login, too.
-    with closing(RespTransport(places, Login(password) if password else None)) as transport:
-        state = discover_sentinels(transport, first, places.seat_at)
-    if state is not None:
-        adoption = sentinel_spec(name, state, password, add_sentinels=add_sentinels)
-        complete = state.sentinels or adoption.spec.mode is Mode.STANDALONE
-        return adoption, first_sentinel_plan if complete else lambda _: None
-    with closing(RespTransport(places, Login(password, "") if password else None)) as transport:
-        found = discover(transport, RealClock(), first, places.seat_at, password)
-    adoption = adopted_spec(name, found.observation, password=password, unlike=found.unlike)
-    return adoption, lambda spec: first_plan(spec, found.observation)
-
-
-def loaded(text: str, home: Path, env: Mapping[str, str]) -> ClusterSpec:
-    """Load the text as every other command will.
-
-    Raises:
-        PlanError: ``adopt-not-sayable``.
-    """
-    try:
-        return loads(text, file=str(home / "cluster.yml"), directory=home, env=env)[0]
-    except SpecError as error:
-        lines = [
-            f"- {p.path}: {p.found}; wanted {p.wanted}" + (f" ({p.hint})" if p.hint else "") for p in error.problems
-        ]
-        raise PlanError(
-            "adopt-not-sayable",
-            f"{len(lines)} things in this cluster can't be written to a cluster.yml:\n" + "\n".join(lines),
-            hint="change them on the running cluster, then adopt again",
-        ) from error
+def _first_plan(spec: ClusterSpec) -> Plan:
+    """Return what an apply of `spec` would do. Asks the servers, and raises the errors of `Mode.preview_plan`."""
+    session = Session(Environment(Path(), spec), HostsPlatform(), Request(Command.PLAN))
+    with session.context() as context:
+        plan = session.mode.preview_plan(context).made
+    # Only a deploy changes TLS: it must write the files first.
+    phases = (phase for phase in plan.phases if not any(isinstance(step, ChangeTls) for step in phase.steps))
+    return replace(plan, phases=tuple(phases))
 
 
 def adoption_text(adopted: AdoptResult) -> list[str]:
@@ -177,18 +165,20 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
     said.append(
         f"{spec.name}: {shape}, {count(len(spec.hosts), 'host')}, {spec.engine.product.value} {spec.engine.version}"
     )
-    if adopted.plan is None:
-        return [*said, "nothing was changed", f"next: shardwright deploy {adopted.files[0]} --dry"]
-    if adopted.plan.empty:
-        said.append("nothing was changed, and the first plan is empty")
-    else:
-        said.append(f"nothing was changed; the first apply would do {len(adopted.plan.steps)} things:")
-        said += [f"  {step}" for step in adopted.plan.steps[:12]]
-        said += [f"it needs your consent: {hazard.message} [{hazard.code}]" for hazard in adopted.plan.hazards]
     if spec.spread is Domain.HOST and len(spec.hosts) > 1:
         said.append("add zones to the hosts if they have some; then write  spread: zone")
-    said.append(f"next: shardwright verify {adopted.files[0]}")
-    return said
+    file, plan = adopted.files[0], adopted.plan
+    if plan is None:
+        return [*said, "nothing was changed", f"next: shardwright deploy {file} --dry"]
+    if plan.empty:
+        return [*said, "nothing was changed, and the first plan is empty", f"next: shardwright verify {file}"]
+    return [
+        *said,
+        f"nothing was changed; the first apply would do {count(len(plan.steps), 'thing')}:",
+        *(f"  {step}" for step in plan.steps[:12]),
+        *(f"it needs your consent: {hazard.message} [{hazard.code}]" for hazard in plan.hazards),
+        f"next: shardwright plan {file} --servers-only",
+    ]
 
 
 def _door(address: str) -> tuple[str, int]:

@@ -7,22 +7,23 @@ deploy creates new pods, and moves the data to them.
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.undeclared_seats import AnnouncedAddresses
-from shardwright.app.adopt.adopted_spec import AdoptedSpec, adopted_spec
-from shardwright.app.adopt.cluster import PasswordSource, loaded
+from shardwright.app.adopt.adopted_spec import AdoptedSpec
+from shardwright.app.adopt.cluster import PasswordSource
+from shardwright.app.adopt.environment_files import loaded, write_environment
+from shardwright.app.adopt.look import Found, look_at_cluster
+from shardwright.app.adopt.whole_spec import in_pods
 from shardwright.errors import Problem, SpecError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.modes.cluster.control.discover import Discovery, discover
 from shardwright.modes.cluster.placement import OWN_DEFAULTS
 from shardwright.platforms.kubernetes.control.api import Api, Object
 from shardwright.platforms.kubernetes.control.kubeconfig import login
@@ -30,7 +31,7 @@ from shardwright.platforms.kubernetes.control.look_pods import none_to_adopt, re
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
 from shardwright.platforms.kubernetes.pods import server_container
 from shardwright.spec.adopted_text import adopted_pods_text
-from shardwright.spec.scaffold import refuse_existing, write_pair
+from shardwright.spec.scaffold import refuse_existing
 
 _ABOUT_HOSTS = ("adopt-hosts-not-managed", "adopt-members-together", "adopt-slots-uneven")
 """Findings that do not apply to a cluster whose data moves to new pods."""
@@ -46,6 +47,7 @@ def adopt_pods(
     force: bool = False,
     namespace: str = "",
     context: str = "",
+    drop: Collection[str] = (),
 ) -> list[str]:
     """Write `directory`/`name` for the cluster in the pods with these labels. Change nothing else.
 
@@ -58,6 +60,7 @@ def adopt_pods(
         force: overwrite existing files.
         namespace: where the pods are; empty for the context's namespace.
         context: context of the kubeconfig; empty for the current one.
+        drop: names of the losses that the user accepts.
 
     Returns:
         What was written and found, for people.
@@ -69,21 +72,22 @@ def adopt_pods(
     """
     wanted = _parsed(labels)
     refuse_existing(directory, name, force=force)
-    password = source.read(env)
+    access = source.access(env, directory / name)
     api = Api(partial(login, "", context), namespace, RealClock())
     try:
         pods = read_adopted(api, wanted.items())
         if not pods:
             raise none_to_adopt(api, wanted.items())
-        found = _discovered(api, pods, Login(password, "") if password else None)
+        found = _discovered(api, pods, name, access.login)
         section = {"context": context, "namespace": api.namespace, "adopt": wanted, **_section(api, pods[0])}
     finally:
         api.close()
-    adopted = adopted_spec(name, found.observation, password=password, unlike=found.unlike)
-    settings = tuple(pair for pair in adopted.spec.settings if pair[0] not in OWN_DEFAULTS)
-    text = adopted_pods_text(replace(adopted.spec, settings=settings), source.section(), labels, section)
-    loaded(text, directory / name, env)
-    return _told(adopted, write_pair(directory / name, text))
+    whole = in_pods(found, access, drop)
+    spec, users = whole.adoption.spec, whole.users
+    settings = tuple(pair for pair in spec.settings if pair[0] not in OWN_DEFAULTS)
+    text = adopted_pods_text(replace(spec, settings=settings), users.password, labels, section, users.entries)
+    loaded(text, whole.files, env)
+    return _told(whole.adoption, write_environment(directory / name, text, whole.files))
 
 
 def _parsed(labels: str) -> dict[str, str]:
@@ -94,7 +98,7 @@ def _parsed(labels: str) -> dict[str, str]:
     return {name: value for name, _, value in pairs}
 
 
-def _discovered(api: Api, pods: Sequence[Object], known: Login | None) -> Discovery:
+def _discovered(api: Api, pods: Sequence[Object], name: str, known: Login | None) -> Found:
     """Read every server through the API server. Servers announce the addresses of their pods."""
     names = {pod["status"].get("podIP"): pod["metadata"]["name"] for pod in pods}
     streams, places = PodStreams(api), AnnouncedAddresses()
@@ -106,11 +110,7 @@ def _discovered(api: Api, pods: Sequence[Object], known: Login | None) -> Discov
 
     ports = server_container(pods[0]).get("ports") or [{"containerPort": 6379}]
     first = places.seat_at(pods[0]["status"].get("podIP") or "", ports[0]["containerPort"], 0)
-    transport = RespTransport(places, known, connect=connect)
-    try:
-        return discover(transport, RealClock(), first, places.seat_at, known.password if known else None)
-    finally:
-        transport.close()
+    return look_at_cluster(first, places, name, known, connect)
 
 
 def _section(api: Api, pod: Object) -> dict[str, object]:

@@ -10,35 +10,32 @@ import math
 from collections import Counter
 from collections.abc import Iterator
 from ipaddress import ip_address
-from pathlib import Path
 
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, access_findings, adopted_engine
-from shardwright.app.environment import Environment
-from shardwright.app.request import Request
-from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
-from shardwright.model.plan import Plan
+from shardwright.model.loss import Loss
 from shardwright.model.report import Finding, Severity
-from shardwright.model.run import Command
 from shardwright.model.secret import Secret
+from shardwright.model.wording import listed
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import OWN_DEFAULTS
-from shardwright.modes.settings.adopt_settings import adopted_settings
-from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.server.modules import as_entries
+from shardwright.modes.settings.adopt_settings import adopted_settings, port_refusals
+from shardwright.server.replies import printable
 from shardwright.spec.addresses import PLACEHOLDERS
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec, Mode, Security, SentinelSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
 
 
-def sentinel_spec(name: str, state: State, password: Secret | None, *, add_sentinels: bool = False) -> AdoptedSpec:
+def sentinel_spec(
+    name: str, state: State, password: Secret | None, *, add_sentinels: bool = False, encrypted: bool = False
+) -> AdoptedSpec:
     """Return the spec that describes `state`, the result of `discover`. With `add_sentinels`, it has three new hosts.
 
     Raises:
-        PlanError: ``adopt-engine``, ``adopt-tls``, ``adopt-layout``.
+        PlanError: ``adopt-engine``, ``adopt-tls``, ``adopt-port-mapped``, ``adopt-layout``.
     """
-    _refuse(state)
+    _refuse(state, encrypted)
     hosts = _with_new_hosts(state) if add_sentinels else _hosts(state)
     settings = adopted_settings(state.servers, () if add_sentinels else OWN_DEFAULTS)
     local = all(ip_address(host.address).is_loopback for host in hosts)
@@ -52,13 +49,19 @@ def sentinel_spec(name: str, state: State, password: Secret | None, *, add_senti
         hosts=hosts,
         settings=settings.settings,
         persistence=settings.persistence,
-        modules=as_entries(view.modules for view in state.servers.values()),
         security=Security(password, open=password is None and not local),
         spread=Domain.HOST if all(len(host.ports) <= 1 for host in hosts) else Domain.NONE,
         sentinel=_options(state) if state.sentinels else None,
     )
     notes = () if add_sentinels else (*_new_sentinels(spec), *access_findings(spec, ()))
-    return AdoptedSpec(spec, (*settings.findings, *notes))
+    return AdoptedSpec(spec, (*settings.findings, *notes), (*settings.losses, *_scripts(state)))
+
+
+def _scripts(state: State) -> Iterator[Loss]:
+    for option in ("notification-script", "client-reconfig-script"):
+        if paths := {seat: path for seat, watch in state.watches.items() if (path := watch.options.get(option))}:
+            message = f"{option} {printable(min(paths.values()))} on {listed(paths)}"
+            yield Loss(option, message, "not possible; a program can subscribe to +switch-master on a Sentinel instead")
 
 
 def _new_sentinels(spec: ClusterSpec) -> Iterator[Finding]:
@@ -73,14 +76,7 @@ def _new_sentinels(spec: ClusterSpec) -> Iterator[Finding]:
         )
 
 
-def first_sentinel_plan(spec: ClusterSpec) -> Plan:
-    """Return what an apply of `spec` would do. Asks the servers, and raises the errors of `Mode.preview_plan`."""
-    session = Session(Environment(Path(), spec), HostsPlatform(), Request(Command.PLAN))
-    with session.context() as context:
-        return session.mode.preview_plan(context).made
-
-
-def _refuse(state: State) -> None:
+def _refuse(state: State, encrypted: bool) -> None:
     views = state.servers.values()
     if len({view.product for view in views}) > 1:
         raise PlanError(
@@ -88,8 +84,8 @@ def _refuse(state: State) -> None:
             "the servers are Redis and Valkey, wanted one product",
             hint="finish the migration; then adopt again",
         )
-    if tls := [str(seat) for seat, view in state.servers.items() if view.settings.get("tls-port", "0") != "0"]:
-        raise PlanError("adopt-tls", f"{', '.join(tls)} use TLS", hint="it can't be adopted yet")
+    for refusal in port_refusals(state.servers, encrypted=encrypted):
+        raise refusal
     _refuse_sentinel_ports(state)
 
 

@@ -41,7 +41,7 @@ def accepts(transport: Transport, seats: Iterable[Seat], login: Login | None, se
 
 def keeps_clients_out(session: Session) -> bool:
     """Return whether a server has the password of a restore."""
-    if session.environment.spec.security.login is None:
+    if not session.environment.spec.security.requires_login:
         return False
     login = closed(session.environment).spec.security.login
     with closing(session.open_transport(login)) as transport:

@@ -45,6 +45,11 @@ def render(environment: str, host: str | None, out: Path | None) -> None:
     "--password-env", "variable", default="", metavar="NAME", help="Environment variable with the cluster's password."
 )
 @click.option("--password-file", "file", type=click.Path(path_type=Path), help="File with the cluster's password.")
+@click.option("--user", default="default", show_default=True, help="The ACL user that has this password.")
+@click.option("--cacert", type=click.Path(path_type=Path), help="Connect with TLS, and trust this CA.")
+@click.option("--cert", type=click.Path(path_type=Path), help="With TLS: the certificate to log in with.")
+@click.option("--key", type=click.Path(path_type=Path), help="With TLS: the key of that certificate.")
+@click.option("--drop", multiple=True, metavar="NAME", help="Leave out what a refusal has named. Repeatable.")
 @click.option("--name", default="adopted", show_default=True, help="Name of the environment and the cluster.")
 @click.option("--directory", type=click.Path(file_okay=False, path_type=Path), default=Path("inventories"))
 @click.option("--force", is_flag=True, help="Overwrite an existing environment.")
@@ -58,6 +63,11 @@ def adopt(
     address: str,
     variable: str,
     file: Path | None,
+    user: str,
+    cacert: Path | None,
+    cert: Path | None,
+    key: Path | None,
+    drop: tuple[str, ...],
     name: str,
     directory: Path,
     force: bool,
@@ -70,8 +80,13 @@ def adopt(
     Name any of its nodes, a Sentinel, a server without Sentinels, or the labels of its pods on Kubernetes.
     """
     from shardwright.app.adopt.cluster import PasswordSource, adopt_environment, adoption_text
+    from shardwright.app.adopt.tls import TlsFiles
 
-    source = PasswordSource(variable, file)
+    if (cert and not cacert) or (key and not cert):
+        raise click.UsageError("--key needs --cert, and --cert needs --cacert")
+    if "=" in address and (cacert or add_sentinels):
+        raise click.UsageError("--cacert and --add-sentinels are not for pods")
+    source = PasswordSource(variable, file, user)
     if "=" in address:
         from shardwright.app.adopt.pods import adopt_pods
 
@@ -84,6 +99,7 @@ def adopt(
             force=force,
             namespace=namespace,
             context=context,
+            drop=drop,
         )
     else:
         done = adopt_environment(
@@ -94,6 +110,8 @@ def adopt(
             env=os.environ,
             force=force,
             add_sentinels=add_sentinels,
+            drop=drop,
+            tls=TlsFiles(cacert, cert, key) if cacert else None,
         )
         lines = adoption_text(done)
     click.echo("\n".join(lines))

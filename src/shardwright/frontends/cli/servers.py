@@ -66,6 +66,7 @@ def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
         servers, proxies = client_endpoints(session.environment), proxy_endpoints(session.environment)
         outside, files = outside_endpoints(session.environment), tls_files(session.environment)
     password = user.password if reveal else None
+    needs_password = user.password is not None or bool(user.hashes)
     if as_json:
         document = {
             "mode": spec.mode.value,
@@ -75,7 +76,7 @@ def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
             "outside": [_endpoint_json(place, name, password) for place in outside],
             "user": name,
             **({"password": password.reveal()} if password is not None else {}),
-            "password_needed": user.password is not None,
+            "password_needed": needs_password,
             "tls": spec.tls is not None,
             **files,
         }
@@ -85,7 +86,7 @@ def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
         click.echo(server.url(name, password))
     if spec.sentinel is not None:
         click.echo(f"these are Sentinels: clients ask them for the primary {spec.sentinel.primary_name}", err=True)
-        needs = [*(["the login"] if user.password is not None else []), *(["TLS"] if spec.tls is not None else [])]
+        needs = [*(["the login"] if needs_password else []), *(["TLS"] if spec.tls is not None else [])]
         if needs:
             click.echo(f"clients need {' and '.join(needs)} twice: for the Sentinels, and for the servers", err=True)
     if proxies:
@@ -94,7 +95,9 @@ def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
     if outside and not spec.mode.sharded:
         urls = " ".join(place.url(name, password) for place in outside)
         click.echo(f"clients outside Kubernetes connect to {'haproxy' if proxies else 'the server'}: {urls}", err=True)
-    if user.password is not None and not reveal:
+    if needs_password and user.password is None:
+        click.echo(f"clients need the password of {name}; cluster.yml has only its hash", err=True)
+    elif needs_password and not reveal:
         click.echo("clients need the password of cluster.yml; --password prints it", err=True)
     if "ca" in files:
         click.echo(f"clients must trust the CA in {files['ca']}", err=True)

@@ -14,12 +14,13 @@ from shardwright.engines import ENGINES, Version, VersionRange, engine_of
 from shardwright.errors import PlanError, SpecError
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.settings.adopt_settings import port_refusals
 
 _AGAIN = "; then adopt again"
 
 
-def refusals(state: ClusterState) -> Iterator[PlanError]:
-    """All reasons why no `cluster.yml` can describe `state`.
+def refusals(state: ClusterState, *, encrypted: bool = False) -> Iterator[PlanError]:
+    """All reasons why no `cluster.yml` can describe `state`. `encrypted`: its nodes were reached with TLS.
 
     If nodes are silent or the cluster is unhealthy, only these reasons are given.
     """
@@ -29,6 +30,7 @@ def refusals(state: ClusterState) -> Iterator[PlanError]:
         yield from _engine(state)
         yield from _members(state)
         yield from _addresses(state)
+        yield from port_refusals(state.views, encrypted=encrypted)
         yield from _persistence(state)
 
 
@@ -153,29 +155,6 @@ def _addresses(state: ClusterState) -> Iterator[PlanError]:
             f"bus port minus client port is not the same everywhere: {text}",
             hint=f"cluster.yml has one bus_offset: set cluster-port on the nodes that differ, and restart them{_AGAIN}",
         )
-    tls = [str(e) for e, n in state.nodes.items() if _uses_tls(n)]
-    if tls:
-        yield PlanError(
-            "adopt-tls",
-            f"{len(tls)} nodes use TLS ({', '.join(tls[:6])}), which this version of shardwright can't take over",
-            hint="it can't be adopted yet",
-        )
-    ported = [
-        f"{e} listens on {p}"
-        for e, n in state.nodes.items()
-        if (p := n.view.settings.get("port", str(n.view.port))) != str(n.view.port)
-    ]
-    if ported:
-        yield PlanError(
-            "adopt-port-mapped",
-            f"{len(ported)} nodes announce another port than they listen on: {', '.join(ported[:6])}",
-            hint="cluster.yml has one port for both, so clusters behind mapped ports can't be adopted",
-        )
-
-
-def _uses_tls(node: NodeState) -> bool:
-    told = node.view.settings
-    return told.get("tls-cluster") == "yes" or told.get("tls-replication") == "yes" or told.get("tls-port", "0") != "0"
 
 
 def _persistence(state: ClusterState) -> Iterator[PlanError]:

@@ -87,7 +87,7 @@ def _sentinel_configuration(spec: ClusterSpec, home: Home) -> str:
         "announce": home.announce or home.address,
         "port": home.ports["client"],
         "tls": tls_values(spec, home),
-        "protected": spec.security.closed or is_loopback(home.address),
+        "protected": spec.security.requires_login or is_loopback(home.address),
         "data": home.data,
         "pidfile": home.pidfile,
         "log": home.log,

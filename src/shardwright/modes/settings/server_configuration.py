@@ -66,7 +66,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "bus_port": home.ports.get("bus", 0),
         "bus_offset": spec.bus_offset,
         # Without a password, protected mode accepts only connections from the server's own host.
-        "protected": security.closed or is_loopback(home.address),
+        "protected": security.requires_login or is_loopback(home.address),
         "data": home.data,
         "pidfile": home.pidfile,
         "log": home.log,

@@ -108,13 +108,15 @@ def _seat(peer: PeerView, view: NodeView, seat_at: SeatAt) -> Seat:
 
 def _no_view(silence: Silence) -> ObservationError:
     hints = {
-        "unauthorised": "give the cluster's password: --password-env NAME or --password-file FILE",
+        "unauthorised": "give the cluster's password: --password-env NAME or --password-file FILE; "
+        "for an ACL user, also --user NAME",
         "not-a-cluster-node": "it runs without cluster-enabled; name a node of a cluster",
         "refused": "is that the client port, and does the server run?",
         "protected": "give its servers a password, or adopt them on their own machine",
     }
+    detail = "the server refuses this login" if silence.reason == "unauthorised" else silence.detail
     return ObservationError(
         "adopt-no-view",
-        f"{silence.seat} did not answer ({silence.reason}: {silence.detail})",
-        hint=hints.get(silence.reason, "is it a client port without TLS, and is it open from here?"),
+        f"{silence.seat} did not answer ({silence.reason}: {detail})",
+        hint=hints.get(silence.reason, "is that port open from here? For TLS: --cacert FILE --cert FILE --key FILE"),
     )

@@ -18,5 +18,5 @@ def users(
     """The findings of `user_findings` and `unread`, and a warning if other hosts can reach servers that have no password."""
     yield from user_findings([shard.members for shard in topology.shards], told, security, unlike=unlike)
     yield from unread(state.nodes, told, security)
-    if not security.closed:
+    if not security.requires_login:
         yield from exposed(topology.name, {seat: (view.address, view.port) for seat, view in state.views.items()}, told)

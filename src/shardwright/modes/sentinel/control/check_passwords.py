@@ -25,15 +25,15 @@ from shardwright.spec.model import Security
 def check_passwords(topology: Topology, state: State, context: RunContext) -> Iterator[Finding]:
     """Check who can log in, and whether servers and Sentinels could log in to a new primary."""
     told, rotation = read_users(context.transport, state.servers), context.rotation
-    unlike = with_other_password(told, context.security.replication)
+    unlike = () if topology.standalone else with_other_password(told, context.security.replication)
     yield from user_findings([topology.nodes], told, context.security, unlike=unlike)
     yield from unread(state.servers, told, context.security)
     if not topology.standalone:
         yield from _failover_rights(told, context.security)
         yield from hello_publishers(context.security)
-    if not context.security.closed:
+    if not context.security.requires_login:
         yield from exposed(topology.name, {seat: view.at for seat, view in state.servers.items()}, told)
-    elif rotation is not None:
+    if context.security.closed and rotation is not None:
         yield from old_password_findings((*state.servers, *state.sentinels), rotation)
         sentinels = read_sentinels(state.sentinels, rotation)
         yield from _logins(topology, rotation.survey(state.servers).standings, sentinels.standings, rotation)
@@ -70,7 +70,7 @@ def _logins(
         text = f"{seat} does not have the login of cluster.yml for other Sentinels (sentinel-user, sentinel-pass)"
         found.append(Finding("user-unlike", Severity.WARNING, seat.name, text, "run a deploy: it sets them"))
     yield from found
-    if servers and not found:
+    if servers and not found and rotation.security.requires_login:
         text = (
             f"{len(servers)} servers and {len(sentinels)} Sentinels accept the password, and reject clients without it"
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
@@ -15,7 +16,7 @@ from shardwright.modes.sentinel.parsing import parse_sentinel, parse_server, sen
 from shardwright.modes.sentinel.state import Address, ServerView, State, unlinked, unsettled
 from shardwright.ports import Transport
 from shardwright.server.modules import LIST_MODULES, read_modules
-from shardwright.server.replies import Unreadable, parse_fields, text_of
+from shardwright.server.replies import Unreadable, parse_fields, printable, text_of
 from shardwright.server.running_settings import readable_settings
 
 SeatAt = Callable[[str, int, int], Seat]
@@ -29,12 +30,15 @@ def discover(transport: Transport, door: Seat, seat_at: SeatAt) -> State | None:
     Returns None if a cluster node answers there, or nothing does. Seats are named after their addresses.
 
     Raises:
-        PlanError: ``adopt-layout``, ``adopt-member-silent``, ``adopt-not-whole``.
+        PlanError: ``adopt-engine``, ``adopt-layout``, ``adopt-member-silent``, ``adopt-not-whole``.
     """
     answer = transport.ask({door: (("INFO",), ("PUBSUB", "CHANNELS", "__sentinel__:hello"))}, timeout=TIMEOUT)[door]
     if isinstance(answer, Silence) or not isinstance(answer[0], bytes):
         return None
     info = parse_fields(text_of(answer[0]))
+    if re.match(r"[1-6]\.", version := info.get("redis_version", "")):
+        text = f"{door} runs Redis {printable(version)}; shardwright supports 7.0 and newer"
+        raise PlanError("adopt-engine", text, hint="upgrade it; then adopt again")
     if "sentinel_masters" in info:
         return _watched(transport, door, seat_at)
     if info.get("cluster_enabled") != "0":

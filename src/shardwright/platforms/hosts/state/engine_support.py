@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.engines import Version, check_setting, engine_of, table
-from shardwright.engines.rules import check_rule
+from shardwright.engines.rules import check_rule, engine_rules
 from shardwright.errors import PlanError
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
 from shardwright.platforms.hosts.changes.host_resources import resources_of
@@ -31,6 +31,6 @@ def unsupported(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostSt
         for problem in check_setting(engine_of(product), version, name, value):
             yield PlanError("engine-lacks-setting", f"{lacks} the setting {name} {value}", hint=problem.hint)
     for user in spec.security.users:
-        for rule in (rule for rule in user.rules if rule.startswith(("+", "-"))):
+        for rule in engine_rules(product, user.rules, with_modules=bool(spec.modules)):
             for problem in check_rule(product, version, rule):
                 yield PlanError("engine-lacks-command", f"{lacks} the rule {rule} of {user.name}", hint=problem.hint)

@@ -1,0 +1,113 @@
+"""`look`: finds out what runs at an address, and reads all of its servers and Sentinels. Read-only."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+
+from shardwright.adapters.bounded_stream import Connect
+from shardwright.adapters.clock import RealClock
+from shardwright.adapters.resp import RespTransport
+from shardwright.adapters.undeclared_seats import AnnouncedAddresses
+from shardwright.app.adopt.adopted_spec import AdoptedSpec, adopted_spec
+from shardwright.app.adopt.details import Details, read_details, read_sentinel_users
+from shardwright.app.adopt.sentinels import sentinel_spec
+from shardwright.app.adopt.tls import TlsClient
+from shardwright.errors import PlanError
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.endpoint import Endpoint
+from shardwright.model.login import Login
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Command, Silence
+from shardwright.modes.cluster.control.discover import discover
+from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
+from shardwright.ports import Answer
+from shardwright.server.accounts import User
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """The spec for the layout and the settings, and what the servers and Sentinels report beyond these."""
+
+    adoption: AdoptedSpec
+    views: Mapping[Seat, ObservedServer]
+    details: Details
+    sentinel_users: Mapping[Seat, Mapping[str, User]] = field(default_factory=dict, repr=False)
+
+
+def look(door: tuple[str, int], name: str, login: Login | None, tls: TlsClient | None, *, add_sentinels: bool) -> Found:
+    """Read whatever runs at `door`.
+
+    Raises:
+        ObservationError: a server gave no view.
+        PlanError: a spec can't describe the layout.
+    """
+    places, connect = AnnouncedAddresses(), tls.open if tls else None
+    first = places.seat_at(*door, 0)
+    with closing(_EitherLogin(places, login, connect)) as transport:
+        state = discover_sentinels(transport, first, places.seat_at)
+        if state is not None:
+            details = read_details(transport, state.servers)
+            password = login.password if login else None
+            adoption = sentinel_spec(name, state, password, add_sentinels=add_sentinels, encrypted=tls is not None)
+            return Found(adoption, state.servers, details, read_sentinel_users(transport, state.sentinels))
+    found = look_at_cluster(first, places, name, login, connect, encrypted=tls is not None)
+    if add_sentinels:
+        text = f"{first} is a node of a cluster; --add-sentinels is for a single server"
+        raise PlanError("adopt-layout", text, hint="adopt it without that option")
+    return found
+
+
+def look_at_cluster(
+    first: Seat,
+    places: AnnouncedAddresses,
+    name: str,
+    login: Login | None,
+    connect: Connect | None,
+    *,
+    encrypted: bool = False,
+) -> Found:
+    """Read the cluster of the node at `first`. Raises the errors of `look`."""
+    password = login.password if login else None
+    is_default = login is None or login.user == DEFAULT
+    sent = Login(password, "") if password and is_default else login  # without a name, an open server rejects it
+    with closing(RespTransport(places, sent, connect=connect)) as transport:
+        found = discover(transport, RealClock(), first, places.seat_at, password)
+        details = read_details(transport, found.observation.views)
+    shares_password = is_default and all(one.config.get("masteruser") in ("", DEFAULT) for one in details.values())
+    unlike = found.unlike if shares_password else ()
+    adoption = adopted_spec(name, found.observation, password=password, unlike=unlike, encrypted=encrypted)
+    return Found(adoption, found.observation.views, details)
+
+
+class _EitherLogin:
+    """A `ports.Transport` that logs in as `default` where the named user is refused: Sentinels often lack that user.
+
+    With the user's name, a Sentinel that has no password accepts any.
+    """
+
+    def __init__(self, places: AnnouncedAddresses, login: Login | None, connect: Connect | None) -> None:
+        logins = dict.fromkeys((login, Login(login.password) if login else None))
+        self._transports = [RespTransport(places, one, connect=connect) for one in logins]
+
+    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
+        """See `ports.Transport.ask`."""
+        answers: dict[Seat, Answer] = {}
+        for transport in self._transports:
+            answers |= transport.ask(requests, timeout=timeout)
+            refused = (
+                seat for seat, one in answers.items() if isinstance(one, Silence) and one.reason == "unauthorised"
+            )
+            requests = {seat: requests[seat] for seat in refused}
+        return answers
+
+    def endpoint(self, seat: Seat) -> Endpoint:
+        """See `ports.Transport.endpoint`."""
+        return self._transports[0].endpoint(seat)
+
+    def close(self) -> None:
+        """See `ports.Transport.close`."""
+        for transport in self._transports:
+            transport.close()

@@ -1,0 +1,100 @@
+"""Completes the spec of a layout with users, modules and TLS, and refuses whatever would be lost on the way."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from ipaddress import ip_address
+
+from shardwright.app.adopt.adopted_spec import AdoptedSpec, gravest_first
+from shardwright.app.adopt.details import Details
+from shardwright.app.adopt.look import Found
+from shardwright.app.adopt.losses import other_addresses, reserved_settings, settle, unknown_settings
+from shardwright.app.adopt.modules import adopted_modules
+from shardwright.app.adopt.tls import AdoptedTls, TlsClient, adopted_tls, without_tls
+from shardwright.app.adopt.users import Access, AdoptedUsers, adopted_users
+from shardwright.model.loss import Loss
+from shardwright.model.report import Finding
+from shardwright.model.secret import Secret
+from shardwright.spec.model import ClusterSpec, Mode
+
+
+@dataclass(frozen=True, slots=True)
+class WholeSpec:
+    """All that `adopt` writes.
+
+    Attributes:
+        adoption: the spec without its users, and all findings.
+        users: the users, as fields of cluster.yml.
+        files: the content of the files that cluster.yml names, by their paths from its directory.
+        keys: the private keys that the user must copy, as (from, to).
+        system: whether the servers have their configuration in /etc.
+    """
+
+    adoption: AdoptedSpec
+    users: AdoptedUsers
+    files: Mapping[str, Secret] = field(repr=False)
+    keys: tuple[tuple[str, str], ...] = ()
+    system: bool = False
+
+
+def on_hosts(found: Found, access: Access, client: TlsClient | None, drop: Collection[str]) -> WholeSpec:
+    """Complete the spec for servers that stay on their hosts. `drop` names the losses that the user accepts.
+
+    Raises:
+        PlanError: ``adopt-would-drop``, or the errors of `adopted_users` and `adopted_tls`.
+    """
+    details = found.details
+    spec = _behind_nat(found.adoption.spec, details)
+    tls = adopted_tls(spec, details, client) if client else AdoptedTls(spec, (*without_tls(details),))
+    whole = _whole(found, tls.spec, access, (*tls.notes, *other_addresses(details)), drop)
+    return replace(
+        whole,
+        files={**whole.files, **{path: Secret(text) for path, text in tls.files.items()}},
+        keys=tls.keys,
+        system=all(server.config_file.startswith("/etc/") for server in details.values()),
+    )
+
+
+def in_pods(found: Found, access: Access, drop: Collection[str]) -> WholeSpec:
+    """Like `on_hosts`, for a cluster whose data moves to new pods."""
+    return _whole(found, found.adoption.spec, access, without_tls(found.details), drop)
+
+
+def _whole(
+    found: Found, spec: ClusterSpec, access: Access, earlier: Iterable[Loss | Finding], drop: Collection[str]
+) -> WholeSpec:
+    views, details, product = found.views, found.details, spec.engine.product.value
+    users = adopted_users(details, found.sentinel_users, access, product, with_sentinels=spec.mode is Mode.SENTINEL)
+    modules = adopted_modules(views, details)
+    notes = [
+        *users.notes,
+        *modules.losses,
+        *found.adoption.losses,
+        *earlier,
+        *reserved_settings(views, details),
+        *unknown_settings(views, details, modules.settings),
+        *found.adoption.findings,
+    ]
+    dropped = settle([note for note in notes if isinstance(note, Loss)], drop)
+    findings = gravest_first((*dropped, *(note for note in notes if isinstance(note, Finding))))
+    is_open = users.open and (spec.security.open or bool(users.entries))
+    spec = replace(spec, modules=modules.modules, security=replace(spec.security, open=is_open))
+    return WholeSpec(AdoptedSpec(spec, findings), users, users.files)
+
+
+def _behind_nat(spec: ClusterSpec, details: Details) -> ClusterSpec:
+    """Give hosts the address that they have themselves, and announce the one that we dialled.
+
+    Containers of several hosts often have the same address. Then it is not that of the host, and nothing changes.
+    """
+    own = {seat.host: server.own_address for seat, server in details.items()}
+    if len({*own.values()}) < len(own) or len(own) < len({(s.host, one.own_address) for s, one in details.items()}):
+        return spec
+    hosts = []
+    for host in spec.hosts:
+        address = own.get(host.address) or host.address
+        is_local = ip_address(host.address).is_loopback or ip_address(address).is_loopback
+        is_translated = address != host.address and not is_local
+        hosts.append(replace(host, address=address, announce=host.address) if is_translated else host)
+    return replace(spec, hosts=tuple(hosts))
