@@ -1,5 +1,16 @@
 """What deploy scripts import: one function for each verb. Stable. Needs pyinfra. See docs/pyinfra.md."""
 
-from shardwright.frontends.pyinfra.verbs import Result, backup, cluster, drift, drill, prune, remove, restore, verify
+from shardwright.frontends.pyinfra.verbs import (
+    Result,
+    backup,
+    cluster,
+    drift,
+    drill,
+    import_data,
+    prune,
+    remove,
+    restore,
+    verify,
+)
 
-__all__ = ["Result", "backup", "cluster", "drift", "drill", "prune", "remove", "restore", "verify"]
+__all__ = ["Result", "backup", "cluster", "drift", "drill", "import_data", "prune", "remove", "restore", "verify"]

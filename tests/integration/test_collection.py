@@ -34,6 +34,7 @@ VERBS = {
     "remove": "remove_cluster",
     "drift": "detect_drift",
     "backup": "backup_cluster",
+    "import": "import_data",
 }
 SECRET = "can4ry-and-long-enough"
 

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import gzip
 import shlex
+import time
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import redis
 from click.testing import CliRunner
-from tests.kit.environments import CANARY, Result
+from tests.kit.ansible_runs import Played
+from tests.kit.environments import CANARY, Environment, Result
 from tests.kit.hints import advised
-from tests.kit.importing import LATER, LIBRARY, contents, fill, old_server, raw, saved
+from tests.kit.importing import LATER, LIBRARY, contents, fill, in_database, old_server, raw, saved
 from tests.kit.local_cluster import Local, claimed
-from tests.kit.releases import release_or_skip
+from tests.kit.releases import NAMES, release_or_skip
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
@@ -24,9 +27,32 @@ from shardwright.imports.control.copy_keys import Copier
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
 DONE = "imported and compared"
+FADING = """
+redis.call('HSET', 'fading', 'lasting', 1)
+for n = 1, 10000 do
+    redis.call('SET', 'string:' .. n, n, 'PX', 2 * n)
+    for _, key in ipairs({'fading', 'hash:' .. math.floor(n / 3)}) do
+        redis.call('HSET', key, n, n)
+        redis.call('HPEXPIRE', key, 2 * n, 'FIELDS', 1, n)
+    end
+end
+"""
+"""Writes keys and fields, of which some expire at any moment of the next 20 seconds."""
+SINGLE = """\
+name: single-{port}
+engine: {product}
+mode: standalone
+hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: [{port}]}}]
+ssh: {{sudo: false}}
+service_manager: direct
+user: ""
+paths: {{base: ./base}}
+persistence: {{aof: false, save: ["3600 1"]}}
+security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
+"""
 
 
-def run(local: Local, *words: object) -> Result:
+def run(local: Environment, *words: object) -> Result:
     """Run a verb for the environment, in this process. Its lines are all in `out`."""
     verb, *options = map(str, words)
     with pytest.MonkeyPatch.context() as patch:
@@ -57,6 +83,14 @@ def file_with(directory: Path, name: str, keys: dict[str, str]) -> Path:
     with old_server(directory, bundled_binary()) as old:
         old.mset(keys)
         return saved(old, directory / name)
+
+
+@contextmanager
+def single(directory: Path, program: Path, **settings: str) -> Iterator[tuple[Environment, redis.Redis]]:
+    """One server that keeps its data only in snapshots, and its environment."""
+    with old_server(directory / "target", program, requirepass=CANARY, **settings) as server:
+        port, product = server.get_connection_kwargs()["port"], program.name.removesuffix("-server")
+        yield Environment(directory / "single", SINGLE.format(port=port, product=product)), server
 
 
 def after_the_copy(monkeypatch: pytest.MonkeyPatch, harm: Callable[[], object]) -> None:
@@ -103,6 +137,8 @@ def test_files_of_redis_8_and_valkey_arrive_whole_after_a_kill(cluster: Local, t
         assert says(done := run(cluster, verb), 1, "import-unfinished", "the import of valkey.rdb has not finished"), (
             done
         )
+
+    says(run(cluster, "backup", "--to", "sets", "--dry"), 0, "so this backup may lack keys")
 
     monkeypatch.setenv("PATH", f"{redis_8.parent}:/usr/bin:/bin")
     done = says(run(cluster, "import", "--from", tmp_path), 4, "import-unfinished")
@@ -216,3 +252,111 @@ def test_files_that_are_no_whole_snapshots_are_refused(cluster: Local, tmp_path:
         ), done
     assert advised("import-file-unreadable", done.out, "--server") == "--server"
     assert contents(servers(cluster)) == {}
+
+
+def has_field_ttls(name: str) -> bool:
+    return name not in ("redis-7.0", "valkey-8.1")
+
+
+@pytest.mark.parametrize(
+    ("origin", "engine"),
+    [
+        ("valkey-9.1", "redis-8.8"),
+        *(pytest.param(a, b, marks=pytest.mark.long) for a, b in zip(NAMES, (*NAMES[1:], NAMES[0]), strict=True)),
+        *(pytest.param(name, name, marks=pytest.mark.long) for name in ("redis-7.0", "redis-8.8")),
+        pytest.param("redis-8.8", "redis-8.0", marks=pytest.mark.long),
+    ],
+)
+def test_one_server_gets_all_databases_and_saves_them(origin: str, engine: str, tmp_path: Path) -> None:
+    reader, program = (release_or_skip(*name.split("-")) for name in (origin, engine))
+    with old_server(tmp_path, reader, **{"enable-debug-command": "yes"}) as old:
+        fill(in_database(old, 9), field_ttls=has_field_ttls(origin) and has_field_ttls(engine))
+        old.set("first", "0")
+        wanted = [contents([in_database(old, database)]) for database in (0, 9)]
+        old.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        old.set("expired", "0", px=1)
+        if has_field_ttls(origin):
+            old.hset("ended", "field", "0")
+            old.execute_command("HPEXPIRE", "ended", 1, "FIELDS", 1, "field")
+        file = saved(old, tmp_path / "dump.rdb")
+        time.sleep(0.01)
+    with single(tmp_path, program, **{"enable-debug-command": "yes"}) as (environment, server):
+        says(run(environment, "import", "--from", file, "--server", reader), 0, DONE, "expired, and left out: 1 key")
+        server.execute_command("DEBUG", "RELOAD", "NOSAVE")
+        assert [contents([in_database(server, database)]) for database in (0, 9)] == wanted
+        assert [row[-1].decode() for row in server.execute_command("FUNCTION", "LIST", "WITHCODE")] == [LIBRARY]
+
+
+def test_each_kind_of_difference_is_found(tmp_path: Path) -> None:
+    last = 2**64 - 1
+    harms = {
+        "string:large": ("SETRANGE", (3 << 20) - 9, "different"),
+        "list:large": ("LSET", 4321, "x"),
+        "numbers:large": ("EVAL", "redis.call('SREM', KEYS[1], 77) redis.call('SADD', KEYS[1], -77)", 1),
+        "zset:small": ("ZADD", 1, "x"),
+        "hash:large": ("HSET", "x", "x"),
+        "hash:medium": ("EVAL", "local f = redis.call('HKEYS', KEYS[1])[9] redis.call('HSET', KEYS[1], f, 'x')", 1),
+        "hash:small": ("EVAL", "redis.call('HPERSIST', KEYS[1], 'FIELDS', 5, unpack(redis.call('HKEYS', KEYS[1])))", 1),
+        "stream:large": ("XCLAIM", "slow", "worker", 0, f"4321-{last}"),
+        "stream:small": ("XGROUP DELCONSUMER", "idle", "spare"),
+        "stream:new": ("XSETID", "9-9"),
+    }
+    with old_server(tmp_path, bundled_binary()) as old, single(tmp_path, bundled_binary()) as (environment, server):
+        fill(old)
+        fill(server)
+        words = ("import", "--from", saved(old, tmp_path / "dump.rdb"), "--server", bundled_binary(), "--dry")
+        says(run(environment, *words), 0, "nothing to import")
+        for key, (command, *arguments) in harms.items():
+            before, after = (arguments, ()) if command == "EVAL" else ((), arguments)
+            server.execute_command(*command.split(), *before, key, *after)
+        says(run(environment, *words), 4, f"would replace {len(harms)} keys")
+
+
+@pytest.mark.long
+def test_an_older_engine_names_what_it_lacks(tmp_path: Path) -> None:
+    with old_server(tmp_path, bundled_binary()) as old:
+        fill(old)
+        old.execute_command("FUNCTION", "LOAD", LIBRARY.replace("redis.", "server.").replace("greet", "wave"))
+        file = saved(old, tmp_path / "dump.rdb")
+    with single(tmp_path, release_or_skip("redis", "7.0"), **{"proto-max-bulk-len": "2mb"}) as (environment, server):
+        done = run(environment, "import", "--from", file)
+        says(done, 4, "3 keys ('hash:", "with fields that expire", "('string:large') with a value of more", "waveing")
+        assert (server.dbsize(), server.execute_command("FUNCTION", "LIST")) == (0, [])
+
+
+@pytest.mark.long
+def test_fields_and_keys_that_expire_during_the_import_are_no_differences(cluster: Local, tmp_path: Path) -> None:
+    program = release_or_skip("redis", "8.8")
+    with old_server(tmp_path, program) as old:
+        old.eval(FADING, 0)
+        file = saved(old, tmp_path / "dump.rdb")
+    says(run(cluster, "import", "--from", file, "--server", program), 0, DONE)
+    assert client(cluster).hget("fading", "lasting") == b"1"
+
+
+@pytest.mark.long
+def test_keys_of_special_types_go_by_dump(tmp_path: Path) -> None:
+    program = release_or_skip("redis", "8.8")
+    with old_server(tmp_path, program) as old, single(tmp_path, program) as (environment, server):
+        old.execute_command("ARSET", "seats", 7, "taken")
+        old.execute_command("VADD", "faces", "VALUES", 2, 1, 1, "smile")
+        words = ("import", "--from", saved(old, tmp_path / "dump.rdb"), "--server", program)
+        says(run(environment, *words), 0, DONE, "2 keys of special types")
+        assert (server.execute_command("ARGET", "seats", 7), server.execute_command("VCARD", "faces")) == (b"taken", 1)
+        says(run(environment, *words), 4, "would replace 2 keys")
+
+
+@pytest.mark.long
+def test_pyinfra_and_ansible_import_once(cluster: Local, tmp_path: Path) -> None:
+    first, second = (file_with(tmp_path, f"{name}.rdb", {name: "1"}) for name in ("first", "second"))
+    says(cluster.run("import_data", "--dry", "--data", f"sources={first}"), 0, "would import 1 key")
+    says(cluster.run("import_data", "--data", f"sources={first}"), 0, DONE)
+    playbook = tmp_path / "play.yml"
+    role = f"{{role: shardwright.deploy.import, shardwright_sources: [{first}, {second}]}}"
+    playbook.write_text(f"- {{hosts: shardwright, gather_facts: false, roles: [{role}]}}")
+    played = Played(cluster.directory, cluster.spec())
+    says(played.play("--check", playbook=playbook), 0, "would import 2 keys", "changed=1")
+    assert client(cluster).mget_nonatomic("first", "second") == [b"1", None]
+    says(played.play(playbook=playbook), 0, DONE, "changed=1")
+    says(played.play(playbook=playbook), 0, "nothing to import", "changed=0")
+    assert client(cluster).mget_nonatomic("first", "second") == [b"1", b"1"]

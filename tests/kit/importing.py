@@ -29,7 +29,13 @@ def raw(address: str, port: int, password: str | None = None, database: int = 0)
 def old_server(directory: Path, binary: Path, **settings: str) -> Iterator[redis.Redis]:
     """A single server that shardwright did not deploy."""
     with block(1) as ports, Servers(directory, ports, binary=binary, settings={"cluster-enabled": "no", **settings}):
-        yield raw("127.0.0.1", ports[0])
+        yield raw("127.0.0.1", ports[0], settings.get("requirepass"))
+
+
+def in_database(server: redis.Redis, database: int) -> redis.Redis:
+    """A client for another database of the same server."""
+    login = server.get_connection_kwargs()
+    return raw(login["host"], login["port"], login["password"], database)
 
 
 def saved(server: redis.Redis, file: Path) -> Path:

@@ -39,6 +39,7 @@ _ENDED_BY = {
     "restore-not-empty": Command.REMOVE,
     "backups-unreadable": Command.BACKUP,
     "backup-incomplete": Command.BACKUP,
+    "import-file-unreadable": Command.BACKUP,
 }
 """Refusals, and the verb that may remove their cause if it runs first."""
 

@@ -108,7 +108,8 @@ def test_an_option_has_one_name_in_every_front_end():
 
         for name in set(deploys.__all__) - {"Result"}:
             arguments = set(inspect.signature(getattr(deploys, name)).parameters) - {"spec", "arguments"}
-            wanted = set(NAMES["deploy" if name == "cluster" else name]) - ({"plan"} if name == "restore" else set())
+            verb = {"cluster": "deploy", "import_data": "import"}.get(name, name)
+            wanted = set(NAMES[verb]) - ({"plan"} if name == "restore" else set())
             assert arguments == wanted, (name, arguments ^ wanted)
 
     program = f"if True:\n{inspect.getsource(compare)}\ncompare()"

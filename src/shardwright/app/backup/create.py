@@ -45,6 +45,7 @@ from shardwright.backups.manifest import SPEC, USERS
 from shardwright.backups.retention import lack_of
 from shardwright.backups.sources import copy_step
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
+from shardwright.imports.mark import READ_MARK, mark_in
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot
 from shardwright.model.backup_place import PARTIAL, Place, Remote, read_remote
 from shardwright.model.option_words import ENVIRONMENT
@@ -82,6 +83,8 @@ def plan_backup(session: Session, context: RunContext) -> BackupPlan:
     if not down and (name := unfinished_restore(shards, transport)):
         text = f"the cluster holds only a part of the backup {name}"
         raise PlanError("restore-unfinished", text, hint=f"{finish_restore(name)}  Then back up")
+    if mark := mark_in(ask(transport, shards[0].primary, READ_MARK)[0]):
+        session.warn(f"{mark}, so this backup may lack keys of it [import-unfinished]")
     loads = read_loads(transport, members(shards))
     memory = free_memory(session, loads)
     sources = without_differing_replicas(session, shards, context)

@@ -202,6 +202,20 @@ def backup(
     return _call(Command.BACKUP, spec, locals(), arguments)
 
 
+def import_data(
+    spec: Spec = None,
+    *,
+    sources: PathLike | Sequence[PathLike] | None = None,
+    allow: Consents = None,
+    server: PathLike | None = None,
+    bandwidth: str | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Copy the data of other servers into the cluster, and compare every key. Files are read on this machine."""
+    return _call(Command.IMPORT, spec, locals(), arguments)
+
+
 @dataclass
 class _Calls:
     """The calls of one run of pyinfra. The n-th call of a verb for a cluster is the same call on all hosts."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 
@@ -123,9 +123,9 @@ class Checks:
         self.keys += databases.total()
         self._check_databases(source, databases)
 
-    def require(self, allowed: Collection[str]) -> None:
-        """Raise ``import-does-not-fit`` with all obstacles and hazards, or else ``hazard-not-allowed``."""
-        hazards, obstacles = tuple(self._all_hazards()), [*self._obstacles, *self._duplicates()]
+    def require(self, allowed: Collection[str], more: Iterable[Hazard] = ()) -> None:
+        """Raise ``import-does-not-fit`` with all obstacles and hazards, also `more`; or else ``hazard-not-allowed``."""
+        hazards, obstacles = (*self._all_hazards(), *more), [*self._obstacles, *self._duplicates()]
         if obstacles:
             lines = [text for text, _ in obstacles]
             lines += [f"{hazard.code}: {hazard.message}" for hazard in hazards if hazard.code not in allowed]

@@ -149,7 +149,7 @@ class Running(Acting):
 
     def act(self, found, given):
         """Run the verb."""
-        if self.VERB != "backup":
+        if self.VERB not in ("backup", "import"):
             self.check_play()
         return runs.carry_out(found, self.VERB, given, self.host)
 
