@@ -125,6 +125,10 @@ def test_each_variable_in_the_readme_of_a_role_is_accepted_as_its_parameter(plac
         "keep_copies": 1,
         "partial": True,
         "deep": True,
+        "cut_over": True,
+        "lift_fence": True,
+        "writers_stopped": True,
+        "follow": 1,
         "kind": "kernel",
     }
     roles = []

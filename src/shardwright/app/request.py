@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from shardwright.app.run_options import read_bandwidth, read_consents, read_seconds, read_switch
 from shardwright.errors import PlanError, unchanged
+from shardwright.imports.source_url import PASSWORD_VARIABLE, is_url, read_url
 from shardwright.model.backup_place import Place, Remote, is_remote, read_remote
 from shardwright.model.drill import DrillKind
 from shardwright.model.run import Command
@@ -77,6 +78,15 @@ class Request:
     partial: bool = False
     deep: bool = False
     sources: tuple[str, ...] = field(default=(), repr=False)
+    cut_over: bool = False
+    lift_fence: bool = False
+    writers_stopped: bool = False
+    follow: int = 7 * 24 * 3600
+    source_password_file: Path | None = None
+    sentinel_password_file: Path | None = None
+    source_ca: Path | None = None
+    source_cert: Path | None = None
+    source_key: Path | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +167,7 @@ OPTIONS: Mapping[str, Option] = {
     "apt_lock_wait": Option(read_seconds, "SECONDS", "Wait so long while another process installs packages."),
     "from_backup": Option(_place, "DIR", "Restore this backup, or the newest one in this directory."),
     "into": Option(_into, "KIND", "What gets the data: new (a cluster without data), lost-shards, or running."),
-    "sources": Option(_sources, "SOURCE", "An RDB file, or a directory of them. May be repeated."),
+    "sources": Option(_sources, "SOURCE", "RDB file or directory, may be repeated; or one redis:// or rediss:// URL."),
     "shard": Option(_text, "NAME", "Write only the keys of this shard that the running cluster lacks."),
     "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
     "signers": Option(_path, "FILE", "Refuse a backup that none of these ssh keys has signed."),
@@ -177,10 +187,24 @@ OPTIONS: Mapping[str, Option] = {
     "via": Option(_text, "HOST", "This host makes the copy. PLACE may be its backup directory."),
     "keep_copies": Option(_keep, "N", "How many copies of restic or rclone stay. Default: all."),
     "partial": Option(read_switch, "", "If shards are down, back up the others, as a partial backup."),
+    "cut_over": Option(read_switch, "", "Fence the running source, copy the rest, and prove that both are equal."),
+    "lift_fence": Option(read_switch, "", "Only let the source take writes again."),
+    "writers_stopped": Option(read_switch, "", "Nobody writes to the source: copy by SCAN, without replication."),
+    "follow": Option(read_seconds, "SECONDS", "Wait so long for the cut-over. Default: a week."),
+    "source_password_file": Option(_path, "FILE", f"The source's password. Default: ${PASSWORD_VARIABLE}."),
+    "sentinel_password_file": Option(_path, "FILE", "The password of its Sentinels, if they have their own."),
+    "source_ca": Option(_path, "FILE", "CA of the source's certificates. Default: those of this machine."),
+    "source_cert": Option(_path, "FILE", "Client certificate for the source."),
+    "source_key": Option(_path, "FILE", "Its key, unless that is in the same file."),
 }
 
 _SERVERS = ("allow", "plan", "restart", "rebalance_primaries", "primary", "bandwidth", "deep", "reports")
 _BACKUP_FILES = ("identity", "signers", "server")
+_SOURCE_TLS = ("source_ca", "source_cert", "source_key")
+_LIVE_SOURCE = (
+    *("cut_over", "lift_fence", "writers_stopped", "follow", "source_password_file", "sentinel_password_file"),
+    *_SOURCE_TLS,
+)
 NAMES: Mapping[Command, tuple[str, ...]] = {
     Command.DEPLOY: (*_SERVERS, "apt_lock_wait", "from_backup", "into", *_BACKUP_FILES),
     Command.RESTORE: (*_SERVERS, "apt_lock_wait", "from_backup", "into", "shard", *_BACKUP_FILES),
@@ -197,7 +221,7 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
         *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via", "keep_copies", "partial"),
         *("bandwidth", "server", "reports"),
     ),
-    Command.IMPORT: ("sources", "allow", "server", "bandwidth", "reports"),
+    Command.IMPORT: ("sources", "allow", "server", "bandwidth", "reports", *_LIVE_SOURCE),
     Command.BACKUP_DRILL: (*_BACKUP_FILES, "allow", "reports"),
 }
 """The options of each verb."""
@@ -222,6 +246,8 @@ def parse_request(command: Command, given: Mapping[str, object], *, dry: bool = 
             _check_backup(request)
         if command is Command.IMPORT and not request.sources:
             raise PlanError("option-refused", "the source of the import is missing", hint="--data sources=FILE.rdb")
+        if command is Command.IMPORT:
+            _check_live_source(request, [name for name in _LIVE_SOURCE if values.get(name, False) is not False])
         if command is Command.RESTORE or request.from_backup is not None or request.into is not None:
             return _restore(request)
         return request
@@ -241,6 +267,26 @@ def _check_backup(request: Request) -> None:
         if getattr(request, name) and isinstance(request.to, Remote):
             text = f"{name} is for backups in a directory, but these go to {request.to.program}"
             raise PlanError("option-refused", text, hint=f"leave out {name}; or back up to a directory, with copy_to")
+
+
+def _check_live_source(request: Request, given: list[str]) -> None:
+    """Refuse options that would be ignored. `given`: those of `_LIVE_SOURCE` that are set."""
+    if not any(map(is_url, request.sources)):
+        unused = dict.fromkeys(given, "the source is a file")
+    elif len(request.sources) > 1:
+        text = "an import takes one URL, and no other source beside it"
+        raise PlanError("option-refused", text, hint="put all addresses of the source into one URL, with commas")
+    else:
+        url = read_url(request.sources[0])
+        rules = (
+            (not url.tls, _SOURCE_TLS, "the URL does not begin with rediss://"),
+            (request.source_cert is None, ("source_key",), "source_cert is missing"),
+            (not url.primary_name, ("sentinel_password_file",), "the URL names no primary of Sentinels"),
+            (request.lift_fence, ("cut_over", "writers_stopped", "follow"), "lift_fence copies nothing"),
+        )
+        unused = {name: why for applies, names, why in rules if applies for name in names if name in given}
+    for name, why in unused.items():
+        raise PlanError("option-refused", f"{name} has no effect, because {why}", hint=f"leave out {name}")
 
 
 def _restore(request: Request) -> Request:

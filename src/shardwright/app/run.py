@@ -190,6 +190,10 @@ def stages_of(request: Request) -> tuple[Stage, ...]:
             from shardwright.app.backup.create import back_up, preview_backup
 
             return (_look, preview_backup if request.dry else back_up)  # it locks only while it copies
+        case Command.IMPORT if request.lift_fence:
+            from shardwright.app.imports.lift_fence import lift_fence
+
+            return (lift_fence,)
         case Command.IMPORT:
             from shardwright.app.imports.stages import import_stages
 
@@ -282,6 +286,9 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
     Raises:
         ShardwrightError: the platform can't be reached, or the certificates would not work.
     """
+    if request.lift_fence:  # it must work while the platform is down
+        yield _session(environment, request, front_end, HostsPlatform())
+        return
     command, environment = request.command, _with_ca(environment, request)
     needs_hosts = command in _NEEDS_HOSTS or request.with_hosts
     lock = not request.dry and command in (*_LOCKS, *_COPIES)

@@ -26,6 +26,11 @@ FLUSH_FUNCTIONS: Command = ("FUNCTION", "FLUSH", "SYNC")
 LIST_FUNCTIONS: Command = ("FUNCTION", "LIST", "WITHCODE")
 """Changes nothing. `server.function_libraries` parses the reply."""
 
+REWRITE_CONFIGURATION: Command = ("CONFIG", "REWRITE")
+START_REPLICATION = "PSYNC"
+WHOLE_DATABASES = ("FLUSHALL", "FLUSHDB", "SWAPDB")
+"""The commands that change all keys of a database without naming them."""
+
 CERTIFICATE_FILES: Command = ("CONFIG", "GET", "tls-cert-file", "tls-key-file")
 """Changes nothing. Pass the reply to `load_certificate`."""
 

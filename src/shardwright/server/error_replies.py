@@ -120,6 +120,11 @@ def lacks_right(message: str) -> bool:
     return "NOPERM" in message
 
 
+def is_unavailable(message: str) -> bool:
+    """Return whether the server does not offer a command to this user at all, so that a later try would not help."""
+    return message.partition(" ")[0] in ("ERR", "NOPERM")
+
+
 def owner_of(message: str) -> tuple[str, int]:
     """Return host and port of the node in a `MOVED` reply, such as ``MOVED 3300 10.0.0.1:6379``.
 

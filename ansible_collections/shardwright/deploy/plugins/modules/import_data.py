@@ -13,7 +13,7 @@ description:
   - Copies the data of other servers into a deployment that runs, and compares every key.
 options:
   sources:
-    description: An RDB file or a directory of them on the control machine, or a list of these.
+    description: RDB files or directories of them on the control machine, or one URL of running servers.
     type: raw
   allow:
     description: Hazards that you allow, by name. The error message tells you the name.
@@ -25,6 +25,33 @@ options:
   bandwidth:
     description: Limit for the data that is copied, in bytes per second, such as C(50mb).
     type: str
+  cut_over:
+    description: Fence the running source, copy the rest, and prove that both are equal.
+    type: bool
+  lift_fence:
+    description: Only let the source take writes again.
+    type: bool
+  writers_stopped:
+    description: Nobody writes to the source, so copy by SCAN, without replication.
+    type: bool
+  follow:
+    description: Seconds to follow a running source while waiting for the cut-over. Default is a week.
+    type: int
+  source_password_file:
+    description: File with the source's password, on the control machine.
+    type: path
+  sentinel_password_file:
+    description: File with the password of its Sentinels, if they have their own.
+    type: path
+  source_ca:
+    description: CA of the source's certificates. Default is those of the control machine.
+    type: path
+  source_cert:
+    description: Client certificate for the source.
+    type: path
+  source_key:
+    description: Its key, unless that is in the same file.
+    type: path
   reports:
     description: Directory of the reports, on the control machine. Default is C(reports).
     type: path

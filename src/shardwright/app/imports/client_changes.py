@@ -1,0 +1,37 @@
+"""Says what the clients of a source must change to use the deployment."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from shardwright.app.connect import client_urls
+from shardwright.app.environment import Environment
+from shardwright.imports.control.source_shards import SourceShards
+from shardwright.model.option_words import ENVIRONMENT
+
+SHOWN_URLS = 3
+
+
+def new_address(environment: Environment) -> str:
+    """Return where clients connect."""
+    return " ".join(client_urls(environment)[:SHOWN_URLS])
+
+
+def client_changes(environment: Environment, source: SourceShards) -> list[str]:
+    """Return lines for the user."""
+    return ["clients must change:", *(f"- {line}" for line in _changes(environment, source))]
+
+
+def _changes(environment: Environment, source: SourceShards) -> Iterator[str]:
+    spec, url = environment.spec, source.access.url
+    yield f"connect to {new_address(environment)}; for examples: shardwright connect {ENVIRONMENT}"
+    if spec.sentinel is not None and spec.sentinel.primary_name != url.primary_name:
+        yield f"these are Sentinels: ask them for the primary {spec.sentinel.primary_name}"
+    elif spec.mode.sharded and not source.is_cluster:
+        yield "use a cluster client; the keys of a command, transaction or script must share a slot, as {user1}:a does"
+    elif spec.sentinel is None and not spec.mode.sharded and (source.is_cluster or url.primary_name):
+        yield "this is one server: use a client without support for clusters or Sentinels"
+    if (spec.tls is not None) != url.tls:
+        yield "turn TLS off" if url.tls else "turn TLS on"
+    yield "log in with the users and passwords of cluster.yml: those of the source were not copied"
+    yield "load scripts again before EVALSHA, and subscribe to channels again"

@@ -1,0 +1,75 @@
+"""Opens the running source that a request names, with its passwords and certificates."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from shlex import quote
+
+from shardwright.app.request import Request
+from shardwright.errors import PlanError
+from shardwright.imports.control.source_access import SourceAccess, tls_context
+from shardwright.imports.control.source_shards import SourceShards
+from shardwright.imports.source_url import PASSWORD_VARIABLE, SourceUrl, read_url
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.login import Login
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.secret import Secret
+from shardwright.spec.regular_files import read_regular
+from shardwright.spec.security import MAX_FILE, password_line
+
+
+@contextmanager
+def open_source(request: Request) -> Iterator[SourceShards]:
+    """Provide the source of a request. Nothing is contacted yet.
+
+    Raises:
+        PlanError: ``option-refused``, ``source-url-refused``.
+    """
+    url = read_url(request.sources[0])
+    tls = tls_context(request.source_ca, request.source_cert, request.source_key) if url.tls else None
+    login = _login(url, request.source_password_file)
+    sentinel_logins: list[Login | None] = [None, login] if login else [None]
+    if request.sentinel_password_file is not None:
+        password = _password_in(request.sentinel_password_file)
+        sentinel_logins = [Login(password, user) for user in dict.fromkeys((DEFAULT, url.user or DEFAULT))]
+    with closing(SourceAccess(url, login, tls, sentinel_logins)) as access:
+        yield SourceShards(access)
+
+
+def lift_command(request: Request) -> str:
+    """Return the command that lifts the fence of a request's source."""
+    files = ("source_password_file", "sentinel_password_file", "source_ca", "source_cert", "source_key")
+    options = [f"--{name.replace('_', '-')} {quote(str(path))}" for name in files if (path := getattr(request, name))]
+    url = quote(str(read_url(request.sources[0])))
+    return " ".join((f"shardwright import {ENVIRONMENT} --from {url} --lift-fence", *options))
+
+
+def _login(url: SourceUrl, file: Path | None) -> Login | None:
+    password = _password_in(file) if file is not None else Secret(os.environ.get(PASSWORD_VARIABLE, ""))
+    if len(password):
+        return Login(password, url.user or DEFAULT)
+    if url.user:
+        hint = f"put it into ${PASSWORD_VARIABLE}, or into a file:  --source-password-file FILE"
+        raise PlanError("option-refused", "the URL of the source names a user, but there is no password", hint=hint)
+    return None
+
+
+def _password_in(file: Path) -> Secret:
+    """The error does not name a file that is missing: the name may be the password itself."""
+    hint = "name a file with one line, that only its owner can read"
+    try:
+        raw, mode = read_regular(file, MAX_FILE)
+        line = password_line(raw)
+    except (OSError, ValueError) as error:
+        why = error.strerror if isinstance(error, OSError) else "it is not text"
+        raise PlanError("option-refused", f"a password file can't be read: {why}", hint=hint) from None
+    if mode & 0o077:
+        raise PlanError(
+            "option-refused", f"{file} has mode {mode:04o}, so others can read it", hint=f"chmod 600 {file}"
+        )
+    if not line or "\n" in line:
+        raise PlanError("option-refused", f"{file} is empty, or has several lines", hint=hint)
+    return Secret(line)

@@ -1,0 +1,366 @@
+"""`shardwright import --from redis://...` on real servers, while clients write. redis-py judges the result."""
+
+from __future__ import annotations
+
+import random
+import shlex
+from contextlib import ExitStack
+
+import pytest
+import redis
+from tests.kit.backups import PASSWORD
+from tests.kit.certificates import Authority
+from tests.kit.clusters import fail_over, lab
+from tests.kit.hints import advised
+from tests.kit.importing import LIBRARY, contents, fill, old_server, raw
+from tests.kit.live_imports import CUT_OVER, Writer, deployment, lasting, port_of, sentinel_of, url_of
+from tests.kit.ports import block
+from tests.kit.releases import release_or_skip, releases
+from tests.kit.servers import Servers, bundled_binary
+from tests.kit.waiting import wait_for
+
+pytestmark = pytest.mark.engine
+long = pytest.mark.long
+AT_ONCE = {"repl-diskless-sync-delay": "0"}
+RIGHTS = "+info +cluster|nodes +psync +replconf +config|get +config|set"
+SCAN_RIGHTS = "+info +cluster|nodes +@read +@connection +eval_ro +time +function|list +module|list ~*"
+FOLLOWS = "following: to cut over"
+
+
+@pytest.fixture
+def source(tmp_path):
+    with old_server(tmp_path / "old", bundled_binary(), **AT_ONCE) as server:
+        server.execute_command("MSET", *(word for n in range(100) for word in (f"key:{n}", n)))
+        yield server
+
+
+@pytest.fixture
+def into(tmp_path):
+    with deployment(tmp_path / "new") as made:
+        yield made
+
+
+def settings(server) -> dict:
+    words = server.execute_command("CONFIG", "GET", "*")
+    return dict(zip(words[::2], words[1::2], strict=True))
+
+
+def takes_writes(server) -> bool:
+    try:
+        return server.execute_command("DEL", "no such key") == 0
+    except redis.ResponseError as error:
+        if "NOREPLICAS" not in str(error):
+            raise
+        return False
+
+
+def arrives(into, key: str, value: bytes | None, database: int = 0) -> None:
+    wait_for(lambda: into.primaries(database)[0].execute_command("GET", key) == value, f"{key} in the target")
+
+
+def assert_moved(writer, sources, into) -> None:
+    assert writer.was_fenced(), writer.refusal
+    found = lasting(into.primaries())
+    writer.assert_kept(found)
+    assert found == lasting(sources)
+    assert not into.is_marked()
+
+
+@pytest.mark.parametrize(("shards", "large"), [(3, 2 << 20), pytest.param(4, 50_000_000, marks=long)])
+def test_redis_8_moves_into_a_valkey_cluster_while_clients_write(tmp_path, shards, large) -> None:
+    program = release_or_skip("redis", "8.8")
+    with (
+        old_server(tmp_path / "old", program, **AT_ONCE) as source,
+        deployment(tmp_path / "new", shards, replicas=shards - 3) as into,
+    ):
+        source.execute_command("SET", "large", random.Random(1).randbytes(large))
+        if shards > 3:
+            fill(source, "filled:")
+        before, url = settings(source), url_of(source)
+        with Writer([source]) as writer:
+            follower = into.imports(url, "--server", program)
+            follower.says(FOLLOWS)
+            source.execute_command("SETRANGE", "large", 1_000_000, "changed")
+            source.execute_command("FUNCTION", "LOAD", "REPLACE", LIBRARY.replace("hello", "changed"))
+            assert source.execute_command("WAIT", 1, 50) == 0
+            assert "[import-unfinished]" in into.run("verify", ".").ends(1)
+            follower.says("following: lag ")
+            writer.goes_on()
+            printed = into.imports(url, *CUT_OVER).ends()
+            follower.ends()
+            assert_moved(writer, [source], into)
+        print(printed)
+        assert "use a cluster client" in printed
+        assert [server.execute_command("FCALL", "greet", 0) for server in into.primaries()] == [b"changed"] * shards
+        into.run(*shlex.split(printed.partition("To undo that: shardwright ")[2].partition("\n")[0])).ends()
+        assert settings(source) == before
+
+
+@long
+def test_three_shards_of_redis_8_move_into_four_of_valkey(tmp_path) -> None:
+    program = release_or_skip("redis", "8.8")
+    with lab(tmp_path / "old", 6, binary=program, settings=AT_ONCE) as old, deployment(tmp_path / "new", 4, 1) as into:
+        old.deploy()
+        nodes = [raw("127.0.0.1", port) for port in old.ports]
+        sources = [node for node in nodes if node.execute_command("ROLE")[0] == b"master"]
+        with redis.RedisCluster("127.0.0.1", old.ports[0]) as cluster:
+            cluster.set("large", random.Random(1).randbytes(50_000_000))
+            cluster.mset_nonatomic({f"key:{n}": n for n in range(20_000)})
+        with Writer(sources, pause=0.001) as writer:
+            writer.goes_on()
+            print(into.imports(url_of(nodes[-1]), "--server", program, *CUT_OVER).ends())
+            assert_moved(writer, sources, into)
+        assert {settings(node)[b"min-replicas-to-write"] for node in nodes} == {b"1000000"}
+        into.imports(url_of(nodes[0]), "--lift-fence").ends()
+        assert {settings(node)[b"min-replicas-to-write"] for node in nodes} == {b"0"}
+
+
+@long
+@releases("redis-7.0", "redis-8.0", "valkey-8.1", "valkey-9.1")
+def test_each_release_moves_into_a_single_server(tmp_path, into, binary) -> None:
+    with old_server(tmp_path / "old", binary, **AT_ONCE) as source, Writer([source]) as writer:
+        program = ("--server", binary) if "redis-8" in str(binary) else ()
+        writer.goes_on()
+        into.imports(url_of(source), *program, *CUT_OVER).ends()
+        assert_moved(writer, [source], into)
+
+
+def test_a_killed_import_continues_and_a_flush_stops_it(source, into) -> None:
+    url, other = url_of(source), raw("127.0.0.1", port_of(source), database=5)
+    follower = into.imports(url)
+    follower.says(FOLLOWS)
+    follower.kill()
+    wait_for(lambda: source.execute_command("ROLE")[2] == [], "the relay ends with the import")
+    source.execute_command("RENAME", "key:1", "renamed")
+    follower = into.imports(url)
+    follower.says(FOLLOWS)
+    source.execute_command("MOVE", "key:2", 5)
+    source.execute_command("COPY", "key:3", "copied", "DB", 5)
+    arrives(into, "copied", b"3", 5)
+    arrives(into, "key:2", None)
+    kept = contents([source]), contents([other])
+    source.pipeline().execute_command("DEL", "no such key").execute_command("FLUSHALL").execute()
+    assert "[source-flushed] a client ran FLUSHALL" in follower.ends(5)
+    assert "deletes-keys" in into.imports(url, *CUT_OVER).ends(4)
+    assert (contents(into.primaries()), contents(into.primaries(5))) == kept
+    assert into.is_marked()
+    assert takes_writes(source)
+
+
+@long
+@pytest.mark.parametrize("command", ["SWAPDB 0 1", "FLUSHDB ASYNC"])
+def test_a_command_on_a_whole_database_stops_the_import_and_a_consent_goes_on(source, into, command) -> None:
+    follower = into.imports(url_of(source))
+    follower.says(FOLLOWS)
+    source.execute_command(*command.split())
+    consent = advised("source-flushed", follower.ends(5), "--allow").split()
+    assert len(contents(into.primaries())) == 100
+    into.imports(url_of(source), *CUT_OVER, *consent).ends()
+    assert contents(into.primaries()) == {}
+    assert contents(into.primaries(1)) == contents([raw("127.0.0.1", port_of(source), database=1)])
+
+
+def test_sentinels_fail_over_during_the_import(tmp_path, into) -> None:
+    with block(3) as ports, ExitStack() as running:
+        plain = {"cluster-enabled": "no", **AT_ONCE}
+        servers = running.enter_context(Servers(tmp_path / "old", ports[:2], settings=plain, password="old"))
+        first, second = (raw("127.0.0.1", port, "old") for port in ports[:2])
+        second.execute_command("REPLICAOF", "127.0.0.1", ports[0])
+        first.execute_command("MSET", "a", 1, "b", 2, "c", 3)
+        wait_for(lambda: second.execute_command("ROLE")[3] == b"connected", "the replica")
+        sentinel = running.enter_context(sentinel_of(tmp_path, ports[2], ports[0], "old", "watch"))
+        into.environ["SHARDWRIGHT_SOURCE_PASSWORD"] = "old"
+        (file := into.directory / "FILE").write_text("watch\n")
+        file.chmod(0o600)
+        url = f"{url_of(sentinel)}/cache"
+        option = advised("source-unreachable", into.imports(url).ends(3), "--sentinel-password-file").split()
+        follower = into.imports(url, *option)
+        follower.says(FOLLOWS)
+        servers[0].kill()
+        wait_for(lambda: second.execute_command("ROLE")[0] == b"master", "the failover")
+        second.execute_command("RENAME", "a", "after")
+        follower.says(FOLLOWS, 2)
+        printed = into.imports(url, *option, *CUT_OVER).ends()
+        assert f"is not fenced, and would take writes after a failover: the source 127.0.0.1:{ports[0]}" in printed
+        assert contents(into.primaries()) == contents([second])
+        assert not takes_writes(second)
+        replicas = sentinel.execute_command("SENTINEL", "REPLICAS", "cache")
+        assert [row[1] for row in replicas] == [b"127.0.0.1:%d" % ports[0]]
+
+
+@long
+def test_a_cluster_fails_over_and_moves_a_slot_during_the_import(tmp_path, into) -> None:
+    with lab(tmp_path / "old", 6, binary=release_or_skip("redis", "7.0"), settings=AT_ONCE) as old:
+        old.deploy()
+        nodes = [raw("127.0.0.1", port) for port in old.ports]
+
+        def primaries() -> list[redis.Redis]:
+            return [node for node in nodes if node.execute_command("ROLE")[0] == b"master"]
+
+        with redis.RedisCluster("127.0.0.1", old.ports[0]) as cluster:
+            cluster.mset_nonatomic({f"key:{n}": n for n in range(2000)})
+        follower = into.imports(url_of(nodes[0]))
+        follower.says(FOLLOWS)
+        fail_over(old[next(n for n, node in enumerate(nodes) if node not in primaries())])
+        follower.says(FOLLOWS, 2)
+        slot = nodes[0].execute_command("CLUSTER", "KEYSLOT", "key:1")
+        giver, *others = sorted(primaries(), key=lambda n: -n.execute_command("CLUSTER", "COUNTKEYSINSLOT", slot))
+        ids = [node.execute_command("CLUSTER", "MYID") for node in (giver, others[0])]
+        others[0].execute_command("CLUSTER", "SETSLOT", slot, "IMPORTING", ids[0])
+        giver.execute_command("CLUSTER", "SETSLOT", slot, "MIGRATING", ids[1])
+        keys = giver.execute_command("CLUSTER", "GETKEYSINSLOT", slot, 100)
+        giver.execute_command("MIGRATE", "127.0.0.1", port_of(others[0]), "", 0, 10_000, "KEYS", *keys)
+        for node in (*others, giver):
+            node.execute_command("CLUSTER", "SETSLOT", slot, "NODE", ids[1])
+        into.imports(url_of(nodes[0]), *CUT_OVER).ends()
+        assert len(found := contents(into.primaries())) == 2000
+        assert found == contents(primaries())
+
+
+@long
+def test_a_broken_link_continues_and_a_source_that_comes_back_empty_deletes_nothing(tmp_path, into) -> None:
+    with block(1) as ports, Servers(tmp_path / "old", ports, settings={"cluster-enabled": "no", **AT_ONCE}) as old:
+        source = raw("127.0.0.1", ports[0])
+        source.execute_command("MSET", "a", 1, "b", 2)
+        follower = into.imports(url_of(source))
+        follower.says(FOLLOWS)
+        assert source.execute_command("CLIENT", "KILL", "TYPE", "replica") == 1
+        source.execute_command("SET", "c", 3)
+        arrives(into, "c", b"3")
+        assert b"sync_full:1\r" in source.execute_command("INFO", "stats")
+        old[0].kill()
+        old[0].start()
+        assert "has lost most of its keys" in follower.ends(4)
+        assert contents(into.primaries()).keys() == {b"a", b"b", b"c"}
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        "SET key:7 other",
+        *(pytest.param(write, marks=long) for write in ("SET new key", "SET new key EX 9999", "DEL key:7")),
+    ],
+)
+def test_a_write_to_the_target_fails_the_proof_and_the_source_takes_writes(source, into, write) -> None:
+    follower = into.imports(url_of(source))
+    follower.says(FOLLOWS)
+    into.primaries()[0].execute_command(*write.split())
+    printed = into.imports(url_of(source), *CUT_OVER).ends(5)
+    assert f"[import-differs] the target differs from the source: '{write.split()[1]}'" in printed
+    follower.ends(5)
+    assert takes_writes(source)
+    assert into.is_marked()
+
+
+def test_a_user_with_tls_who_may_not_replicate_copies_by_scan(tmp_path, into) -> None:
+    """The user has the rights that docs/import-live.md lists for each way."""
+    ca = Authority(tmp_path)
+    (cert, key), (client_cert, client_key) = ca.leaf("server", "127.0.0.1"), ca.leaf("client", "127.0.0.1")
+    tls = {"tls-cert-file": str(cert), "tls-key-file": str(key), "tls-ca-cert-file": str(ca.cert)}
+    with block(1) as (port,), old_server(tmp_path / "old", bundled_binary(), **tls, **AT_ONCE) as source:
+        source.execute_command("CONFIG", "SET", "tls-port", port)
+        source.execute_command("MSET", "a", 1, "b", 2)
+        source.execute_command("XADD", "events", "*", "a", "b")
+        rights = SCAN_RIGHTS.split()
+        source.execute_command("ACL", "SETUSER", "mover", "on", ">s3cret word", *rights)
+        into.environ["SHARDWRIGHT_SOURCE_PASSWORD"] = "s3cret word"
+        url = f"rediss://mover@127.0.0.1:{port}"
+        files = ("--source-ca", ca.cert, "--source-cert", client_cert, "--source-key", client_key)
+        option = advised("source-refuses-replication", into.imports(url, *files).ends(4), "--writers-stopped")
+        assert "by SCAN, without replication; source and target are equal" in into.imports(url, *files, option).ends()
+        assert contents(into.primaries()) == contents([source])
+        assert takes_writes(source)
+
+        rights = RIGHTS.split()
+        source.execute_command("ACL", "SETUSER", "mover", "-@all", "resetkeys", *rights)
+        source.execute_command("SET", "c", 3)
+        into.imports(url, *files, *CUT_OVER).ends()
+        assert contents(into.primaries()) == contents([source])
+        assert not takes_writes(source)
+    assert [file for file in into.directory.rglob("*") if file.is_file() and b"s3cret" in file.read_bytes()] == []
+
+
+@long
+def test_a_copy_by_scan_notices_a_writer(source, into) -> None:
+    with Writer([source]) as writer:
+        writer.goes_on()
+        assert "[source-written]" in into.imports(url_of(source), "--writers-stopped").ends(5)
+    into.imports(url_of(source), "--writers-stopped").ends()
+    assert lasting(into.primaries()) == lasting([source])
+
+
+@long
+def test_refusals_and_previews_change_nothing(source, into) -> None:
+    url, target = url_of(source), into.primaries()[0]
+    target.execute_command("MSET", "key:1", "mine", "own", "key")
+    before = contents([source]), contents([target]), settings(source)
+    assert "--allow fences-source" in into.imports(url, "--cut-over").ends(4)
+    printed = into.imports(url, *CUT_OVER, "--dry").ends(4)
+    assert "--allow deletes-keys --allow overwrites-keys" in printed
+    printed = into.imports(url, *CUT_OVER, "--dry", "--allow", "deletes-keys,overwrites-keys").ends()
+    assert "would import 100 keys" in printed
+    assert "delete 1 key that only the target has" in printed
+    assert "is not fenced" in into.imports(url, "--lift-fence").ends()
+    into.environ["SHARDWRIGHT_SOURCE_PASSWORD"] = PASSWORD
+    assert "the source is the target" in into.imports(url_of(target), *CUT_OVER).ends(4)
+    assert (contents([source]), contents([target]), settings(source)) == before
+    assert not into.is_marked()
+
+
+@long
+def test_a_password_in_the_url_is_refused_and_goes_into_a_file(source, into) -> None:
+    source.execute_command("CONFIG", "SET", "requirepass", "s3cret")
+    printed = into.imports(url_of(source).replace("//", "//:s3cret@"), *CUT_OVER).ends(4)
+    assert "s3cret" not in printed
+    (file := into.directory / "FILE").write_text("s3cret\n")
+    option = advised("source-url-refused", printed, "--source-password-file").split()
+    file.chmod(0o644)
+    assert "chmod 600" in into.imports(url_of(source), *CUT_OVER, *option).ends(4)
+    file.chmod(0o600)
+    into.imports(url_of(source), *CUT_OVER, *option).ends()
+    assert contents(into.primaries()) == contents([source])
+
+
+@long
+def test_following_has_a_limit_and_the_hint_cuts_over(source, into) -> None:
+    printed = into.imports(url_of(source), "--follow", 1).ends(5)
+    assert into.is_marked()
+    into.imports(url_of(source), *advised("import-unfinished", printed, "--cut-over").split()).ends()
+    assert contents(into.primaries()) == contents([source])
+
+
+@long
+def test_a_source_without_config_is_not_cut_over(tmp_path, into) -> None:
+    with old_server(tmp_path / "old", bundled_binary(), **AT_ONCE, **{"rename-command CONFIG": ""}) as source:
+        source.execute_command("SET", "a", 1)
+        option = advised("source-not-fenced", into.imports(url_of(source), *CUT_OVER).ends(5), "--writers-stopped")
+        into.imports(url_of(source), *CUT_OVER, option).ends()
+        assert contents(into.primaries()) == contents([source])
+
+
+@long
+def test_a_run_that_is_killed_after_its_proof_never_copies_over_new_writes(tmp_path, source) -> None:
+    with deployment(tmp_path / "new", 3) as into:
+        for server in into.primaries():
+            server.execute_command("CONFIG", "SET", "rdb-key-save-delay", 100_000)
+        first = into.imports(url_of(source), *CUT_OVER)
+        first.says("clients can switch now")
+        first.kill()
+        with redis.RedisCluster("127.0.0.1", into.ports[0], password=PASSWORD) as cluster:
+            cluster.set("key:1", "new")
+            again = into.imports(url_of(source), *CUT_OVER)
+            again.process.wait(240)
+            assert cluster.get("key:1") == b"new", again.output
+
+
+@long
+def test_the_fence_is_lifted_without_the_target_and_restores_odd_settings(tmp_path, source) -> None:
+    source.execute_command("CONFIG", "SET", "min-replicas-to-write", 2, "min-replicas-max-lag", 0)
+    before = settings(source)
+    with deployment(tmp_path / "new") as into:
+        into.imports(url_of(source), *CUT_OVER).ends()
+    assert not takes_writes(source)
+    assert "would lift" in into.imports(url_of(source), "--lift-fence", "--dry").ends()
+    assert not takes_writes(source)
+    into.imports(url_of(source), "--lift-fence").ends()
+    assert settings(source) == before
