@@ -177,6 +177,7 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
         f"nothing was changed; the first apply would do {count(len(plan.steps), 'thing')}:",
         *(f"  {step}" for step in plan.steps[:12]),
         *(f"it needs your consent: {hazard.message} [{hazard.code}]" for hazard in plan.hazards),
+        f"verify fails until they are done; before you add or replace a host, run: shardwright apply {file}",
         f"next: shardwright plan {file} --servers-only",
     ]
 

@@ -95,7 +95,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     move, many = reshard_phase(topology, state, assignment, handed)
     drained = replicate_drained_phase(topology, state, assignment)
     dismiss, emptied = remove_spares_phase(topology, state)
-    succeed = allow_replica_migration_phase(state, (closing, move))
+    succeed = allow_replica_migration_phase(topology, state, (closing, move))
     rolled = rolling_restart(topology, state, assignment)
     joining = introduce or gathering
     early, late = (None, closing) if handed and joining else (closing, None)

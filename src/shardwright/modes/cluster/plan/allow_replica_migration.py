@@ -12,6 +12,9 @@ Sources that give away all slots keep `no`: the node that takes their last slot 
 its data. Newer Valkey versions always follow within the shard. Servers that only stay to redirect clients get `no`, too:
 somebody else made them, and the default of the engines is `yes`.
 
+If `cluster.yml` says `yes`, as it does for adopted clusters, all other servers get `no` during a move. A target may have no
+replica until its source is empty. The replica of another shard would move to it by itself, and could not be sent back.
+
 A source that has followed the target gets `no` back at once. With `yes`, it would move to its successor after five seconds,
 and resync without the keys that it has deleted (see `force_full_resync`).
 """
@@ -28,11 +31,14 @@ from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.replication_histories import awaits_other_history
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.cluster.topology import Topology
 
 SETTING = "cluster-allow-replica-migration"
 
 
-def allow_replica_migration_phase(state: ClusterState, moving: Collection[Phase | None]) -> Phase | None:
+def allow_replica_migration_phase(
+    topology: Topology, state: ClusterState, moving: Collection[Phase | None]
+) -> Phase | None:
     """The phase before `moving`.
 
     It changes the setting on nodes that give away some of their slots key by key, but not all, and on those that must
@@ -44,19 +50,23 @@ def allow_replica_migration_phase(state: ClusterState, moving: Collection[Phase 
             given[step.node] = given.get(step.node, SlotSet()) | SlotSet.of(step.slot)
         elif isinstance(step, MigrateSlots) and not step.atomic:
             given[step.node] = given.get(step.node, SlotSet()) | step.slots
-    pinned = (n for n in state.nodes.values() if (n.seat.redirects and any(moving)) or awaits_other_history(n, state))
+    sources = [seat for seat, slots in sorted(given.items()) if _would_stay_primary(state.nodes[seat], slots)]
+    migrates = dict(topology.settings).get(SETTING) == "yes"
+    others = (n for n in state.nodes.values() if n.seat.redirects or (migrates and n.seat not in sources))
+    pinned = {n.seat for n in others if any(moving)}
     steps = tuple(
-        Configure(node.seat, SETTING, "no", temporary=True)
-        for node in pinned
-        if node.view.settings.get(SETTING) == "yes"
+        Configure(seat, SETTING, "no", temporary=True)
+        for seat, node in state.nodes.items()
+        if (seat in pinned or awaits_other_history(node, state)) and node.view.settings.get(SETTING) == "yes"
     )
     steps += tuple(
         Configure(source, SETTING, "yes", temporary=True)
-        for source, slots in sorted(given.items())
-        if state.nodes[source].slots - slots and _would_stay_primary(state.nodes[source])
+        for source in sources
+        if state.nodes[source].view.settings.get(SETTING) == "no"
     )
     return Phase("allow replica migration", steps, Until.CONFIGURED, 30.0) if steps else None
 
 
-def _would_stay_primary(node: NodeState) -> bool:
-    return node.view.settings.get(SETTING) == "no" and not supports(node.view, Capability.FOLLOWS_IN_SHARD)
+def _would_stay_primary(source: NodeState, given: SlotSet) -> bool:
+    """Whether a source that keeps some slots would not follow its successor with `no`."""
+    return bool(source.slots - given) and not supports(source.view, Capability.FOLLOWS_IN_SHARD)

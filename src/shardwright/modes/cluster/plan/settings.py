@@ -37,7 +37,8 @@ def settings_phases(
     untried = untried_settings(differs, {node: state.nodes[node].view for node in asked})
     doubted = {pair for pair in untried if pair[0] in {name for _, name in state.refused}}
     steps = [s for s in differs if (s.node, s.setting) not in borrowed | state.refused and s.pair not in doubted]
-    wanted = dict(topology.live)
+    wanted = dict((*topology.settings, *topology.live))
+    borrowed = {(node, name) for node, name in borrowed if node in topology.nodes}
     back = tuple(Configure(node, name, wanted[name]) for node, name in sorted(borrowed) if name in wanted)
     primaries = {assignment.primary_of(shard) for shard in topology.shards}
     memory = {node: seen.view.memory_used for node, seen in state.nodes.items()}
@@ -56,5 +57,5 @@ def _wanted(topology: Topology, node: NodeState) -> dict[str, str]:
         return wanted
     now, forming = node.view.settings, forming_settings(topology)
     lent = forming if all(now.get(n) == value for n, value in forming.items()) else {}
-    lent |= {allow_replica_migration.SETTING: "yes"}
+    lent |= {name: now[name] for name in (allow_replica_migration.SETTING,) if name in now}
     return {n: v for n, v in wanted.items() if n in lent and now.get(n) == lent[n]}
