@@ -15,6 +15,7 @@ from shardwright.model.report import Finding
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
+from shardwright.model.takeover import OldFiles
 from shardwright.model.wire import Answer, Command, Reply, ReplyError
 from shardwright.spec.model import HostSpec
 
@@ -130,6 +131,14 @@ class Supervisor(Protocol):
 
         Returns:
             The servers that could not be restarted, with the reason. The others may still be loading their data.
+        """
+        ...
+
+    def take_over(self, node: Seat, files: OldFiles) -> str:
+        """Stop a server that has an `old_runner`, and start our service with a copy of its `files`.
+
+        Returns:
+            Why that failed, and whether the old server runs; empty if it worked.
         """
         ...
 

@@ -11,9 +11,10 @@ from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast, Placement
 from shardwright.model.run import Command
+from shardwright.model.takeover import CONSENT as TAKE_OVER
 from shardwright.modes.mode import PlanPreview
 
-ADOPTED = frozenset({"port-taken", "distribution-service-running"})
+ADOPTED = frozenset({"port-taken", "distribution-service-running", "takeover-unsupported", "takeover-upgrades"})
 """Refusals of hosts on which somebody else runs the servers. If these answer, `plan` is meant for `apply`."""
 _NOT_STARTED = ("nodes-silent", "pods-missing")
 
@@ -51,15 +52,17 @@ def preview(session: Session) -> None:
     seen = session.preview = Preview(session.mode.placement, places)
     refusals = [error for place in places for error in place.errors]
     in_file = session.request.out is not None or session.saved_plan is not None  # see `save_plan`
+    for_apply = session.request.command is Command.PLAN and TAKE_OVER not in session.request.allow
+    obstacles = [error for error in refusals if for_apply or not _asks_for_takeover(error)]
     try:
-        seen = replace(seen, servers=plan(session, restarts=not refusals and not in_file))
+        seen = replace(seen, servers=plan(session, restarts=not obstacles and not in_file))
         refusal = _refusal_of_plan(session, seen)
     except ShardwrightError as error:
         if isinstance(error, ServersSilent) and error.silent < error.asked:
             seen = replace(seen, silent=error.silent)
         refusal = _refusal_of_settings(session) if awaits_servers(session, error) and not refusals else error
-    if session.request.command is Command.PLAN and seen.servers is not None:
-        refusals = [error for error in refusals if error.code not in ADOPTED]
+    if for_apply and seen.servers is not None:
+        refusals = [error for error in refusals if error.code not in ADOPTED and not _asks_for_takeover(error)]
     if refusals:  # the run meets these first
         refusal = merged(refusals, subject="checks")
         if seen.servers is not None and session.request.command is Command.PLAN:
@@ -68,6 +71,10 @@ def preview(session: Session) -> None:
     if refusal is not None:
         refusal.reword(session.worded)
     session.preview = replace(seen, error=refusal)
+
+
+def _asks_for_takeover(error: ShardwrightError) -> bool:
+    return error.code == "hazard-not-allowed" and TAKE_OVER in error.hint
 
 
 def preview_places(session: Session) -> bool:

@@ -54,6 +54,7 @@ CONSENTS = frozenset(
         "starts-second-cluster",
         "stops-servers",
         "switches-to-valkey",
+        "take-over",
         "takes-over-fields",
     }
 )

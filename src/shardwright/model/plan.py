@@ -181,16 +181,22 @@ class Restart:
     """Restart `node` through its service manager. `why` is the reason in words.
 
     `after_rewrite`: first wait until the node has rewritten its append-only file, because it may be unable to load the
-    old one.
+    old one. `takes_over`: something else has started the node, and our service replaces that process.
     """
 
     node: Seat
     why: str
     after_rewrite: bool = False
+    takes_over: bool = False
 
     def __str__(self) -> str:
         manner = " after a rewrite of its append-only file" if self.after_rewrite else ""
-        return f"restart {self.node}{manner}: {self.why}"
+        return f"{self.verb} {self.node}{manner}: {self.why}"
+
+    @property
+    def verb(self) -> str:
+        """What is done, in words. It is also the name of the phase."""
+        return "take over" if self.takes_over else "restart"
 
 
 Step = (

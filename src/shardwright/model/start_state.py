@@ -20,6 +20,7 @@ class StartState:
         coming: what the binary that would start now prints for `--version`; empty if unknown.
         reason: another reason to restart the server, in words.
         run_id: `run_id` of the process. In a container, the process ID is always the same and does not identify it.
+        old_runner: what runs the server, in words, if no deploy has started it. Only a takeover replaces such a process.
     """
 
     pid: int
@@ -31,3 +32,4 @@ class StartState:
     coming: str = ""
     reason: str = ""
     run_id: str = ""
+    old_runner: str = ""

@@ -74,6 +74,7 @@ class RunContext:
 
     def encryption_phases(self, seats: Sequence[Seat]) -> tuple[Phase, ...]:
         """The phases of `change_encryption`."""
+        seats = self._managed(seats)
         changes = [change for change in (self.certificates, self.tls) if change is not None]
         return tuple(phase for change in changes for phase in change.forecast(seats))
 
@@ -93,6 +94,7 @@ class RunContext:
         Raises:
             ApplyError: ``tls-not-renewed`` or ``tls-not-changed``.
         """
+        seats = self._managed(seats)
         for change in (self.certificates, self.tls):
             if change is None:
                 continue
@@ -103,6 +105,13 @@ class RunContext:
                 change.apply(seats, self.progress)
             finally:
                 self.record.extend(change.done)
+
+    def _managed(self, seats: Sequence[Seat]) -> Sequence[Seat]:
+        """Leaves out servers that wait for their takeover: they can't read our certificates."""
+        if self.tls is None or self.certificates is None or self.supervisor is None:
+            return seats
+        starts = self.supervisor.started()
+        return [seat for seat in seats if seat not in starts or not starts[seat].old_runner]
 
     @contextmanager
     def recording_rotation(self) -> Iterator[None]:

@@ -22,6 +22,7 @@ from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.takeover.old_servers import old_servers
 from shardwright.ports import Transport
 from shardwright.spec.model import HostSpec, Security
 
@@ -31,16 +32,19 @@ CONTACT_SECONDS = 10.0
 def servers_with_new_config(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
     """Return the running servers of this host that would get a new configuration file.
 
-    Beside Sentinels, a new guard counts as one: it has the name of the primary.
+    Beside Sentinels, a new guard counts as one: it has the name of the primary. So does the first file of a server
+    that is about to be taken over.
     """
     files = {c.action.path for c in changes(blueprint, state).of(Stage.FILES) if isinstance(c.action, File)}
     if blueprint.guard in files and blueprint.instances != blueprint.servers:
         files |= {instance.config for instance in blueprint.servers}
-    return tuple(
-        i
-        for i in blueprint.servers
-        if i.config in files and state.path(i.config).kind == "file" and is_running(i, state, blueprint.manager)
-    )
+    ours = (i for i in blueprint.servers if state.path(i.config).kind == "file")
+    running = (*(i for i in ours if is_running(i, state, blueprint.manager)), *_old(blueprint, state))
+    return tuple(i for i in running if i.config in files)
+
+
+def _old(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    return tuple(old.instance for old in old_servers(blueprint, state) if old.instance in blueprint.servers)
 
 
 def password_refusals(
@@ -102,4 +106,5 @@ def running_seats(visits: Iterable[HostInspection], servers: Servers) -> tuple[S
         else:
             blueprint, state = inspection.seen
             found += [i.seat for i in blueprint.servers if is_running(i, state, blueprint.manager)]
+            found += [instance.seat for instance in _old(blueprint, state)]
     return tuple(found)

@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.changes.nodes_conf import CopyNodeLists, Restor
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.ports import Transport
 from shardwright.spec.model import HostSpec
 
@@ -42,6 +43,7 @@ def copy_changes(
     `ids` has the node ID of each server.
     """
     listing = [i for i in blueprint.servers if i.endpoint.bus_port]  # only cluster nodes have a nodes.conf
+    listing = [i for i in listing if i not in awaiting_takeover(blueprint, state)]
     stale = [i for i in listing if changed or not state.nodes_of(i.endpoint.port).same]
     pairs = tuple((i, ids[i.seat]) for i in stale if i.seat in ids)
     if not pairs:

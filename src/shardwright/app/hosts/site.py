@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
+from dataclasses import replace
 from functools import partial
 from itertools import starmap
 from typing import TYPE_CHECKING
 
 from shardwright.app.environment import Environment
-from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies
+from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies, takeover
 from shardwright.app.hosts.configure_host import apply_changes, inspect_host
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.session import Session
@@ -129,7 +130,7 @@ class HostSite:
                 by_address=by_address,
                 bus=spec.mode.sharded,
             ),
-            supervisor=HostsSupervisor(self._shell, self._observed),
+            supervisor=HostsSupervisor(self._shell, self._observed, takes_over=True),
             told=lambda: [host.summary for host in self.inspections],
             limited=front_end.left_out,
             brings_files=True,
@@ -161,6 +162,8 @@ class HostSite:
         with self._same_names(session):
             self.on_each(lambda host: inspect_host(session, self.access, host, needs_consent=True))
         self._refuse_across_hosts()
+        if error := takeover.refusal(session, self.inspections):
+            raise error
         if check_passwords.config_changes(self.inspections):
             running = check_passwords.running_seats(self.included, session.environment.servers)
             check_passwords.require_contact(running, session.transport)
@@ -174,6 +177,8 @@ class HostSite:
         with self._same_names(session):
             places = tuple(run_parallel(lambda host: self._forecast(session, host), self.included))
         self._refuse_across_hosts()
+        if error := takeover.refusal(session, self.inspections):
+            return (replace(places[0], refusals=(*places[0].refusals, error)), *places[1:])
         return places
 
     def _refuse_across_hosts(self) -> None:
@@ -220,6 +225,7 @@ class HostSite:
         changes = [c.text for c in sorted(wanted, key=lambda c: not isinstance(c.action, InstallPackages))]
         if waiting := awaits_program(*host.blueprint_and_state):  # first: it affects clients, and long lists are cut
             changes.insert(0, f"restart {', '.join(waiting)} with the new program at the end, one host at a time")
+        changes[:0] = takeover.announcements(host)
         changes += firewall.later_changes(*host.blueprint_and_state)
         warnings = [f"{text} [{code}]" for text, code in host.warnings.items()]
         warnings += [f"unless your earlier steps change that, the run stops: {e.message} [{e.code}]" for e in doubts]
@@ -269,6 +275,7 @@ class HostSite:
             self.access.look(host)
             return firewall.closing(host, session.request.allow)
 
+        self.on_each(lambda host: takeover.confirm(session, self.access, host))
         self.change(session, "Back up nodes.conf", copies)
         if not self._left_out:
             self.change(session, "Remove certificates", lambda host: unused_certificates(*host.blueprint_and_state))

@@ -131,6 +131,7 @@ class ClusterState:
         resting: spares that answer but are in no cluster with our nodes. They are in no other field.
         absent: spares that gave no view, and why. They are in no other field.
         outdated: servers that need a restart, and the reasons in words.
+        unmanaged: servers that no deploy has started. If they are `outdated`, they are taken over.
         announce: new values of the announced IP and hostname, by directive, for servers that announce old ones.
         refused: settings that a server refused to change at runtime.
         memory: available bytes on the hosts of the servers.
@@ -148,6 +149,7 @@ class ClusterState:
     resting: Mapping[Seat, NodeView] = field(default_factory=dict)
     absent: Mapping[Seat, Silence] = field(default_factory=dict)
     outdated: Mapping[Seat, tuple[str, ...]] = field(default_factory=dict)
+    unmanaged: frozenset[Seat] = frozenset()
     announce: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
     refused: frozenset[tuple[Seat, str]] = frozenset()
     memory: Mapping[Seat, int] = field(default_factory=dict)

@@ -23,11 +23,12 @@ from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.replication.recopy import recopy_hazards
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
 from shardwright.modes.replication.sync_memory import require_sync_memory
+from shardwright.modes.replication.takeover import takeover_hazards
 from shardwright.modes.sentinel.choose_primary import choose_primary, discarded_writes
 from shardwright.modes.sentinel.fingerprint import basis
 from shardwright.modes.sentinel.forget_lost import forget_phases
 from shardwright.modes.sentinel.leaving import leaving_phases
-from shardwright.modes.sentinel.rolling_restart import rolling_restart
+from shardwright.modes.sentinel.rolling_restart import keeps_its_role, rolling_restart
 from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watched
 from shardwright.modes.sentinel.state import State, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
@@ -64,15 +65,18 @@ def plan(topology: Topology, state: State) -> Plan:
     leaving = tuple(leaving_phases(topology, state))
     rolled, hazards = rolling_restart(topology, state, primary)
     recopies, recopy_risks = _recopies(topology, state, primary)
+    watch = Phase("watch the primary", tuple(_watches(topology, state, primary)), Until.INTRODUCED, LIMIT)
+    early, late = ((), (watch,)) if keeps_its_role(topology, state, primary) else ((watch,), ())
     phases = (
         *_repairs(state, primary, wrong),
         Phase("copy the primary", tuple(_replicas(topology, state, primary)), Until.REPLICATING, COPY_LIMIT),
-        Phase("watch the primary", tuple(_watches(topology, state, primary)), Until.INTRODUCED, LIMIT),
+        *early,
         Phase("set the Sentinels", tuple(_options(topology, state)), Until.CONFIGURED, LIMIT),
         *recopies,
         *(() if leaving else forget_phases(state)),
         *_settings(topology, state, primary, rolled),
         *rolled,
+        *late,
         *leaving,
     )
     hazards = (
@@ -80,6 +84,7 @@ def plan(topology: Topology, state: State) -> Plan:
         *discarded_writes(topology, state, primary),
         *promotion_hazards(state),
         *recopy_risks,
+        *takeover_hazards(rolled),
         *hazards,
         *changed_setting_hazards(topology, state),
     )

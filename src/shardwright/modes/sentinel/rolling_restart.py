@@ -48,6 +48,10 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     replicas.sort(key=lambda seat: state.servers[seat].primary_link_up)  # first those that have lost their primary
     phases = [_restart(topology, seat, state) for seat in (*sentinels, *replicas)]
     leading = primary
+    if keeps_its_role(topology, state, primary):
+        phases.append(_restart(topology, primary, state))
+        text = f"no Sentinel watches {primary}, so it stays the primary: it serves no client during its takeover"
+        return tuple(phases), (Hazard("restarts-without-replica", primary.name, text),)
     if primary in todo:
         leading = next_primary(topology, state, primary)
         phases += switchover_phases(topology, state, primary, leading)
@@ -58,6 +62,16 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     return (*first, *phases), tuple(_write_pauses(topology, state, todo))
 
 
+def keeps_its_role(topology: Topology, state: State, primary: Seat) -> bool:
+    """Whether the primary is taken over without a failover, and before Sentinels watch it.
+
+    Without Sentinels, clients know only its address. After a failover, they would write to a replica.
+    """
+    is_old = primary in state.unmanaged and primary in state.outdated
+    stays = not primary.leaving and topology.asked_primary in (None, primary)
+    return is_old and stays and not state.watches
+
+
 def _restart(topology: Topology, seat: Seat, state: State) -> Phase:
     return restart_phase(seat, state, rewrite=seat in state.servers and needs_rewrite(topology, state.servers[seat]))
 
@@ -66,8 +80,10 @@ def restart_phase(seat: Seat, state: State, *, rewrite: bool = False) -> Phase:
     """Restart one server or Sentinel. The time limit includes loading its data and copying that of the primary."""
     memory = max(view.memory for view in state.servers.values()) if seat in state.servers else 0
     damaged = seat in state.servers and state.servers[seat].write_errors and state.servers[seat].aof_enabled
-    step = Restart(seat, "; ".join(state.outdated[seat]), after_rewrite=damaged or rewrite)
-    return Phase("restart", (step,), Until.RESTARTED, START_LIMIT + 2 * memory / BYTES_A_SECOND)
+    step = Restart(
+        seat, "; ".join(state.outdated[seat]), after_rewrite=damaged or rewrite, takes_over=seat in state.unmanaged
+    )
+    return Phase(step.verb, (step,), Until.RESTARTED, START_LIMIT + 2 * memory / BYTES_A_SECOND)
 
 
 def _write_pauses(topology: Topology, state: State, restarted: Sequence[Seat]) -> Iterator[Hazard]:

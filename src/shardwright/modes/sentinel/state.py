@@ -159,6 +159,7 @@ class State:
         memory: available memory in bytes on the hosts of the servers.
         differing: replicas whose data differs from their primary's, and how.
         standalone: whether there is a single server. It counts as the primary, though no Sentinel names it.
+        unmanaged: servers and Sentinels that no deploy has started. If they are `outdated`, they are taken over.
     """
 
     servers: Mapping[Seat, ServerView]
@@ -170,6 +171,7 @@ class State:
     departed: frozenset[Address] = frozenset()
     differing: Mapping[Seat, str] = field(default_factory=dict)
     standalone: bool = False
+    unmanaged: frozenset[Seat] = frozenset()
 
     @property
     def links(self) -> dict[Seat, Seat]:

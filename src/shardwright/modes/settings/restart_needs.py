@@ -91,7 +91,9 @@ def _without_usual_bus(view: ObservedServer, lines: Mapping[str, str], told: Map
 
 
 def reasons_by_binary(topology: Wanted, view: ObservedProcess, start: StartState) -> tuple[str, ...]:
-    """Whether a replaced binary requires a restart, and why."""
+    """Whether the process must be replaced because of its binary, or because of what runs it; and why."""
+    if start.old_runner and is_same_process(start, view):
+        return (f"it runs under {start.old_runner}",)
     if not start.replaced or not is_same_process(start, view):
         return ()
     return ("its binary was replaced" if has_wanted_version(topology, view) else _engine(topology, view),)

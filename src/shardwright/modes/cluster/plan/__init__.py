@@ -50,6 +50,7 @@ from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
+from shardwright.modes.replication.takeover import takeover_hazards
 from shardwright.modes.settings.setting_hazards import setting_hazards
 
 __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
@@ -121,4 +122,5 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         *rolled.phases,
         *failover_phases(topology, state, rolled),
     ]
-    return phases, (*bare, *many, *emptied, *rolled.hazards, *setting_hazards(topology, state.views, state.data_of))
+    restarts = (*takeover_hazards(phases), *rolled.hazards)
+    return phases, (*bare, *many, *emptied, *restarts, *setting_hazards(topology, state.views, state.data_of))

@@ -9,6 +9,7 @@
   on one host.
 - If all servers are outdated, one restarts alone first. If it does not come back with the new settings or version, no
   other server has been touched.
+- A server that no deploy has started is taken over instead, always alone.
 - Servers that are empty and not in the cluster yet restart before all others. No client uses them, and without the
   restart they might not fit into the cluster, for example because of another bus port or an older version.
 
@@ -77,7 +78,7 @@ def rolling_restart(topology: Topology, state: ClusterState, assignment: Assignm
         course.phases.append(Phase("wait for all nodes", (), Until.READY, _limit(state, topology.nodes)))
     while course.todo:
         batch = _replicas(course)
-        if len(course.todo) == len(topology.nodes):
+        if len(course.todo) == len(topology.nodes) or state.unmanaged.intersection(batch):
             batch = batch[:1]
         if batch:
             _restart(course, batch)
@@ -106,7 +107,8 @@ def _restart_step(topology: Topology, node: Seat, why: tuple[str, ...], state: C
     """A restart. If a write to the append-only file has failed, the file may be damaged, so it is rewritten first."""
     view = state.nodes[node].view
     damaged = view.write_errors and view.aof_enabled
-    return Restart(node, "; ".join(why), after_rewrite=damaged or needs_rewrite(topology, view))
+    rewrite = damaged or needs_rewrite(topology, view)
+    return Restart(node, "; ".join(why), after_rewrite=rewrite, takes_over=node in state.unmanaged)
 
 
 def _idle(node: Seat, state: ClusterState) -> bool:
@@ -140,7 +142,7 @@ def _replicas(course: _Progress) -> tuple[Seat, ...]:
 def _restart(course: _Progress, nodes: tuple[Seat, ...]) -> None:
     steps = tuple(_restart_step(course.topology, n, course.todo.pop(n), course.state) for n in nodes)
     course.lagging -= set(nodes)
-    course.phases.append(Phase("restart", steps, Until.RESTARTED, _limit(course.state, nodes)))
+    course.phases.append(Phase(steps[0].verb, steps, Until.RESTARTED, _limit(course.state, nodes)))
 
 
 def _restart_primary(course: _Progress) -> None:

@@ -7,17 +7,25 @@ from collections.abc import Mapping, Sequence
 from shardwright.errors import ApplyError
 from shardwright.model.plan import Phase, Restart, Until
 from shardwright.model.seat import Seat
+from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.control.takeover import take_over
 from shardwright.ports import Supervisor
 from shardwright.server.replies import printable
 
 
-def restart(steps: Sequence[Restart], supervisor: Supervisor) -> None:
-    """Restart the servers of all `steps`.
+def restart(steps: Sequence[Restart], supervisor: Supervisor, context: WaitContext) -> None:
+    """Restart or take over the servers of all `steps`.
 
     Raises:
-        ApplyError: ``restart-failed``: names the servers that did not start, and why.
+        ApplyError: ``restart-failed``: names the servers that did not start, and why. ``takeover-failed``.
     """
-    failed = supervisor.restart([step.node for step in steps])
+    for step in steps:
+        if step.takes_over and (why := take_over(step.node, context, supervisor)):
+            text = f"{step.node} was not taken over, and no other server was touched after that: {why}"
+            hint = "remove the cause, then run the same command again: it continues with this server"
+            raise ApplyError("takeover-failed", text, hint=hint)
+    ours = [step.node for step in steps if not step.takes_over]
+    failed = supervisor.restart(ours) if ours else {}
     if not failed:
         return
     lines = "\n".join(f"- {seat}: {reason}" for seat, reason in failed.items())

@@ -62,6 +62,11 @@ class RestartNeeds:
         """Available memory in bytes on the host of each server, if known."""
         return {seat: start.memory for seat, start in self.starts.items() if start.memory}
 
+    @property
+    def unmanaged(self) -> frozenset[Seat]:
+        """The servers that no deploy had started when their hosts were checked."""
+        return frozenset(seat for seat, start in self.starts.items() if start.old_runner)
+
     def only(self, nodes: Collection[str]) -> Self:
         """Limit this to `nodes`, given as text. All other servers count as up to date."""
         return replace(self, starts={e: start for e, start in self.starts.items() if str(e) in nodes})

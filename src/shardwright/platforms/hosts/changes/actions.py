@@ -76,6 +76,14 @@ class RestartInstances:
 
 
 @dataclass(frozen=True, slots=True)
+class TakeOver:
+    """Replace an old server by our service. Without `facts` about it, finish a takeover that was interrupted."""
+
+    instance: Instance
+    facts: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class EnableInstances:
     """Let servers start at boot that run now but are not enabled."""
 
@@ -143,6 +151,7 @@ Action = (
     | TryModules
     | StartInstances
     | RestartInstances
+    | TakeOver
     | RestoreIdentity
     | CopyNodeLists
     | EnableInstances

@@ -16,6 +16,7 @@ from shardwright.platforms.hosts.changes.actions import (
     RestartInstances,
     Seed,
     StartInstances,
+    TakeOver,
 )
 from shardwright.platforms.hosts.changes.plan import Change, Stage, engine_fits
 from shardwright.platforms.hosts.changes.removal import Removal
@@ -23,6 +24,7 @@ from shardwright.platforms.hosts.changes.service_commands import start_seconds
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.refused_changes import engine_paths
+from shardwright.platforms.hosts.takeover.script import SECONDS as TAKEOVER_SECONDS
 from shardwright.spec.model import HostSpec
 
 LOOK_SECONDS = 90
@@ -55,6 +57,7 @@ def batch_timeout(found: Sequence[Change], blueprint: Blueprint, wait: int) -> f
     limit = BATCH_SECONDS + start_seconds(blueprint) * starts
     limit += INSTALL_SECONDS + wait if installs else 0
     limit += int(sum(c.action.size for c in found if isinstance(c.action, Seed)) / SLOWEST_DISK)
+    limit += int(TAKEOVER_SECONDS) * sum(isinstance(c.action, TakeOver) for c in found)
     limit += RULE_SECONDS * sum(c.action.rules for c in found if isinstance(c.action, FirewallChange))
     return limit + (STOP_SECONDS if stops else 0)
 

@@ -38,6 +38,7 @@ from shardwright.platforms.hosts.changes.actions import (
     RestartInstances,
     Seed,
     StartInstances,
+    TakeOver,
     TryModules,
 )
 from shardwright.platforms.hosts.changes.module_trial import trial_words
@@ -48,6 +49,7 @@ from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, engine_bounds, script_text
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.takeover import script as takeover
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
@@ -99,6 +101,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     if any(isinstance(c.action, TryModules) for c in changes):
         library += [render("sh/as_user.sh.j2", {}), script_text("modules.sh")]
+    library += [takeover.library()] if any(isinstance(c.action, TakeOver) for c in changes) else []
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
 
 
@@ -222,6 +225,9 @@ class _Writer:
                 return self._guard("step", number, "moved", *(str(i.endpoint.port) for i in instances))
             case StartInstances(instances):
                 return self._start(number, instances)
+            case TakeOver(instance, facts):
+                variables, words = takeover.call(self.blueprint, instance, facts)
+                return f"{variables}\n{self._call('step', number, *words)}"
             case RestartInstances(instances):
                 how = self._how(instances)
                 return "\n".join(self._call(how, number, *w) for w in restart_calls(self.blueprint, instances))

@@ -40,6 +40,7 @@ from shardwright.platforms.hosts.changes.actions import (
     ReloadManager,
     RemovePolicy,
     StartInstances,
+    TakeOver,
     TryModules,
 )
 from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_restorable
@@ -52,6 +53,7 @@ from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.platforms.hosts.state.offers import install_text
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.platforms.hosts.storage.mounted_exports import other_export
+from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover, interrupted, old_units
 from shardwright.server.appendonly import APPENDONLY, SWITCHING, with_appendonly
 from shardwright.spec.model import ServiceManager
 
@@ -166,8 +168,9 @@ def _engine(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     if state.policy_leftover:
         yield Change(Stage.ENGINE, "remove the policy-rc.d that an interrupted run left", RemovePolicy())
     if state.init == "systemd":
+        spared = old_units(blueprint, state)
         for unit in engine.masked_units:
-            if unit.endswith(".service") and state.unit(unit).load != "masked":
+            if unit.endswith(".service") and unit not in spared and state.unit(unit).load != "masked":
                 yield Change(Stage.ENGINE, f"mask {unit}", MaskUnit(unit))
     if repository_of(blueprint) is None:
         yield from (Change(Stage.ENGINE, text, action) for text, action in remove_pins(blueprint, state))
@@ -277,20 +280,22 @@ def _kernel(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
 
 def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -> Iterator[Change]:
     manager = blueprint.manager
-    stopped = tuple(i for i in blueprint.instances if not is_running(i, state, manager))
+    waiting = awaiting_takeover(blueprint, state)
+    running = tuple(i for i in blueprint.instances if is_running(i, state, manager))
+    stopped = tuple(i for i in blueprint.instances if i not in running and i not in waiting)
     if manager is ServiceManager.SYSTEMD:
         units = any(c.text for c in _files(files, state) if "/systemd/" in _path_of(c))
         if units or any(state.unit(i.service).needs_reload for i in (*blueprint.instances, *blueprint.sidecars)):
             yield Change(Stage.SERVICES, "reload the units of systemd", ReloadManager())
-        asleep = tuple(
-            i for i in blueprint.instances if i not in stopped and state.unit(i.service).enabled != "enabled"
-        )
+        asleep = tuple(i for i in running if state.unit(i.service).enabled != "enabled")
         if asleep:
             yield Change(Stage.SERVICES, f"enable {_listed(asleep)} at boot", EnableInstances(asleep))
-    if unmarked := tuple(i for i in blueprint.servers if i not in stopped and i.name in state.unmarked):
+    if unmarked := tuple(i for i in blueprint.servers if i in running and i.name in state.unmarked):
         yield Change(Stage.SERVICES, f"mark {_listed(unmarked)} as running", MarkInstances(unmarked))
     if moved := tuple(i for i in stopped if i.endpoint.port in dict(state.moved)):
         yield Change(Stage.SERVICES, f"accept the moved data of {_listed(moved)}", AcceptMove(moved))
+    for instance in interrupted(blueprint, state):
+        yield Change(Stage.SERVICES, f"finish the takeover of {instance.name}", TakeOver(instance))
     lost = servers_without_node_list(blueprint, state)
     if ready := tuple(i for i in stopped if i not in lost):
         yield Change(Stage.SERVICES, f"start {_listed(ready)}", StartInstances(ready))

@@ -82,6 +82,9 @@ def leftovers(blueprint: Blueprint, state: HostState, *, with_data: bool, remove
         yield f"data and logs are left in {', '.join(left)}; to delete them: {again}"
     if masked := [u for u in blueprint.engine.masked_units if state.unit(u).load == "masked"]:
         yield f"packages stay, and {', '.join(masked)} stays masked (systemctl unmask)"
+    if state.retired_units:
+        place = parent(blueprint.instances[0].config)
+        yield f"since their takeover, {', '.join(state.retired_units)} can't start; the way back is in {place}"
     kernel = dict(state.kernel)
     if set_now := [f"{k.name} {kernel[k.path].value}" for k in blueprint.kernel if k.path in kernel]:
         yield f"kernel values stay until the next boot: {', '.join(set_now)}"

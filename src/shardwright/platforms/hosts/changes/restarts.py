@@ -11,12 +11,14 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 
+from shardwright.errors import PlanError
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
+from shardwright.model.takeover import OldFiles
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instance
 from shardwright.platforms.hosts.changes import change_script
-from shardwright.platforms.hosts.changes.actions import ReloadManager, RestartInstances
+from shardwright.platforms.hosts.changes.actions import ReloadManager, RestartInstances, TakeOver
 from shardwright.platforms.hosts.changes.module_trial import server_unit
 from shardwright.platforms.hosts.changes.plan import (
     Change,
@@ -30,6 +32,8 @@ from shardwright.platforms.hosts.changes.service_commands import RESTART_SECONDS
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.platforms.hosts.takeover.old_servers import OldServer, old_servers
+from shardwright.platforms.hosts.takeover.script import facts
 from shardwright.server.config_lines import values_of
 from shardwright.server.modules import is_module_setting
 from shardwright.server.start_lines import start_lines
@@ -41,7 +45,11 @@ SECONDS = RESTART_SECONDS + 60.0
 def start_states(blueprint: Blueprint, state: HostState) -> dict[Seat, StartState]:
     """How each running process was started, according to the state of its host."""
     running = (i for i in blueprint.instances if is_running(i, state, blueprint.manager))
-    return {instance.spoken_to: _start(instance, blueprint, state) for instance in running}
+    starts = {instance.spoken_to: _start(instance, blueprint, state) for instance in running}
+    for old in old_servers(blueprint, state):
+        memory = state.available_kib * 1024
+        starts[old.instance.spoken_to] = StartState(old.process.pid, memory=memory, old_runner=old.runner)
+    return starts
 
 
 def _start(instance: Instance, blueprint: Blueprint, state: HostState) -> StartState:
@@ -80,6 +88,21 @@ def restart_changes(blueprint: Blueprint, state: HostState, instances: Sequence[
     return *modules, *ours, Change(Stage.SERVICES, f"restart {names}", RestartInstances(tuple(instances)))
 
 
+def takeover_change(blueprint: Blueprint, old: OldServer, files: OldFiles) -> Change:
+    """The change that replaces an old server by our service.
+
+    Raises:
+        PlanError: ``takeover-unsupported``: its clients would lose a port, or find another protocol there.
+    """
+    instance = old.instance
+    values = values_of(next(file.content for file in blueprint.files if file.path == instance.config))
+    wanted = int(values.get("port", "0")), int(values.get("tls-port", "0"))
+    if instance in blueprint.servers and files.ports != wanted:
+        text = "it has port {} and tls-port {}, and cluster.yml wants {} and {}".format(*files.ports, *wanted)
+        raise PlanError("takeover-unsupported", text, hint="take it over with the ports that it has; change tls later")
+    return Change(Stage.SERVICES, f"take over {instance.name}", TakeOver(instance, facts(old, files)))
+
+
 def _for_modules(blueprint: Blueprint, files: Sequence[Change]) -> Iterator[Change]:
     """Try the modules, and let the unit allow them: a run that only restarts servers has done neither."""
     if not blueprint.modules:
@@ -113,4 +136,5 @@ def restart_failure(output: Output, found: Sequence[Change]) -> str:
     came = change_script.read_result(output.lines, found, output.ok, output.errors).failure
     if came is None:
         return ""
-    return f"[{came.code}] {came.seen}" + (f"; hint: {came.hint}" if came.hint else "")
+    code = "" if came.code == "takeover-failed" else f"[{came.code}] "  # the error that quotes it has that code
+    return f"{code}{came.seen}" + (f"; hint: {came.hint}" if came.hint else "")

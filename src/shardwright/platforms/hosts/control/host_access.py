@@ -34,6 +34,7 @@ from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.parse import parse, with_offers
 from shardwright.platforms.hosts.state.refused_changes import product_switches
+from shardwright.platforms.hosts.takeover import refusals as takeover
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
@@ -169,6 +170,7 @@ class HostAccess:
         seen, who = inspection.blueprint_and_state, subject(inspection.spec)
         data = (*foreign_data(*seen), *moved_data(*seen), *data_on_nfs(*seen))
         found = (
+            missing_consent(tuple(takeover.hazards(self.spec, *seen)), allowed, f"{who}: taking over its servers"),
             missing_consent(data, allowed, f"{who}: starting its servers"),
             missing_consent(tuple(interrupted_proxies(*seen)), allowed, f"{who}: changing its proxies"),
             missing_consent(tuple(product_switches(*seen)), allowed, f"{who}: changing its engine"),

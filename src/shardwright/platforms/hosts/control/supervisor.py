@@ -12,6 +12,7 @@ from typing import NamedTuple
 from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
+from shardwright.model.takeover import OldFiles
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes import restarts
@@ -20,6 +21,8 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.takeover.old_servers import old_servers
+from shardwright.platforms.hosts.takeover.script import SECONDS as TAKEOVER_SECONDS
 from shardwright.ports import Shell
 from shardwright.spec.model import ClusterSpec, HostSpec
 
@@ -41,17 +44,21 @@ Looks = Callable[[], tuple[ObservedHost, ...]]
 class HostsSupervisor:
     """`ports.Supervisor` for the hosts of an environment."""
 
-    def __init__(self, shell: Shell, looks: Looks, starts: Mapping[Seat, StartState] | None = None) -> None:
+    def __init__(
+        self, shell: Shell, looks: Looks, starts: Mapping[Seat, StartState] | None = None, *, takes_over: bool = False
+    ) -> None:
         """Use the states that `looks` returns.
 
         Args:
             shell: runs the restarts.
             looks: called each time that the states are needed.
             starts: how servers were started, if the run already knows.
+            takes_over: whether the run writes files, and so can take over old servers. If not, it ignores them.
         """
         self._shell = shell
         self._looks = looks
         self._starts = starts
+        self._takes_over = takes_over
 
     def started(self) -> Mapping[Seat, StartState]:
         """See `ports.Supervisor.started`.
@@ -61,7 +68,8 @@ class HostsSupervisor:
         """
         if self._starts is not None:
             return self._starts
-        return {e: s for look in self._looks() for e, s in restarts.start_states(look.blueprint, look.state).items()}
+        starts = {e: s for look in self._looks() for e, s in restarts.start_states(look.blueprint, look.state).items()}
+        return {seat: start for seat, start in starts.items() if self._takes_over or not start.old_runner}
 
     def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.restart`."""
@@ -72,6 +80,20 @@ class HostsSupervisor:
         jobs = [(look, there) for look in looks if (there := restarts.instances_at(look.blueprint, nodes))]
         failed = run_parallel(lambda job: self._restart(*job), jobs)
         return {i.spoken_to: why for (_, there), why in zip(jobs, failed, strict=True) if why for i in there}
+
+    def take_over(self, node: Seat, files: OldFiles) -> str:
+        """See `ports.Supervisor.take_over`."""
+        try:
+            for host, blueprint, state in self._looks():
+                for old in old_servers(blueprint, state):
+                    if old.instance.spoken_to == node:
+                        found = (restarts.takeover_change(blueprint, old, files),)
+                        script = restarts.restart_script(blueprint, state, found)
+                        output = self._shell.change(host, script, seconds=TAKEOVER_SECONDS)
+                        return restarts.restart_failure(output, found)
+        except ShardwrightError as error:
+            return f"{error.message}; hint: {error.hint}"
+        return "its host no longer shows the old server"
 
     def withdraw(self, nodes: Collection[Seat]) -> None:
         """Does nothing: clients choose among hosts by themselves."""

@@ -188,6 +188,12 @@ beside() { # <a configuration>: what the guard noted beside the configurations, 
     note=${note##*/}
     say adopted "${note%.expected}"
   done
+  for note in "${1%/*}"/*.old-server; do
+    read_first "$note" || continue
+    note=${note%.old-server} stage=begun
+    [ ! -e "$note.taken-over" ] || stage=copied
+    say takeover "${note##*/}" "$stage" "${first#*:}"
+  done
   for note in "${1%/*}"/*.sidecar; do
     read_first "$note" || continue
     note=${note##*/}
@@ -303,7 +309,7 @@ one_process() {
   read_first "/proc/$pid/comm" || return 0
   program=$(readlink "/proc/$pid/exe")
   version=
-  case ${program##*/} in redis-server* | redis-check-rdb* | valkey-server* | valkey-check-rdb*)
+  case ${program##*/} in redis-server* | redis-sentinel* | redis-check-rdb* | valkey-server* | valkey-sentinel* | valkey-check-rdb*)
     # The version of the running program: the file may have been replaced since.
     # shellcheck disable=SC3013  # dash and busybox know -ef
     [ "/proc/$pid/exe" -ef "$asked" ] || told=$("/proc/$pid/exe" --version 2>/dev/null)
@@ -312,6 +318,27 @@ one_process() {
   name=$first
   read_first "/proc/$pid/cwd/.shardwright-node" || first=
   say process "$pid" "$name" "$(readlink "/proc/$pid/cwd")" "$program" "$version" "$first"
+  [ -n "$first" ] || [ -z "$version" ] || origin
+}
+
+origin() { # of the server $pid, which no deploy has started: its service, its parent, and whether it is in a container
+  parent=$(awk '$1 == "PPid:" { print $2 }' "/proc/$pid/status")
+  unit='' shown='' others=''
+  [ ! -d /run/systemd/system ] || unit=$(awk -F / '/^0::|:name=systemd:/ {
+      for (n = 2; n <= NF; n++) if ($n ~ /\.(service|scope)$/) unit = $n
+    } END { print unit }' "/proc/$pid/cgroup")
+  if [ -n "$unit" ]; then
+    shown=$(systemctl show -p MainPID,SourcePath,Names -- "$unit")
+    # shellcheck disable=SC2013  # paths without blanks
+    for file in $(grep -lsF "/$unit" /proc/[0-9]*/cgroup); do
+      case $file in "/proc/$pid/"* | "/proc/$parent/"*) continue ;; esac
+      ! grep -sE "^PPid:" "${file%/*}/status" | grep -qvE "[^0-9]$pid\$" || others=yes
+    done
+  fi
+  place=host
+  [ "$(readlink "/proc/$pid/ns/pid")" = "$(readlink /proc/self/ns/pid)" ] || place=container
+  read_first "/proc/$parent/comm"
+  say origin "$pid" "$unit" "$parent" "$first" "$others" "$place" "$(printf %s "$shown" | tr '\n' '\t')"
 }
 
 one_data() { # of an instance: its data directory without links

@@ -16,6 +16,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
+from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.server.limits import COPY_FIRST
 
 DELETED = " (deleted)"
@@ -45,7 +46,8 @@ def foreign_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
 def instances_with_data(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
     """The servers that run or have saved data, except those of a restore that was interrupted."""
     used = (i for i in blueprint.servers if state.data_of(i.name).held or is_running(i, state, blueprint.manager))
-    return tuple(i for i in used if i.name not in state.restoring)
+    old = (i for i in awaiting_takeover(blueprint, state) if i in blueprint.servers)
+    return tuple(i for i in dict.fromkeys((*used, *old)) if i.name not in state.restoring)
 
 
 def moved_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:

@@ -65,6 +65,30 @@ class ProcessState:
 
 
 @dataclass(frozen=True, slots=True)
+class Origin:
+    """What runs a server that no deploy has started.
+
+    Attributes:
+        unit: the systemd service or scope that contains the process; empty if there is none.
+        names: all names of that unit.
+        main_pid: its main process; 0 if it has none.
+        source: the script from which systemd has made the unit; empty if it has a unit file.
+        alone: whether the unit has no other processes than the server, its parent and its children.
+        parent_pid, parent: the ID and the name of the parent process.
+        contained: whether the server runs in a container.
+    """
+
+    unit: str = ""
+    names: tuple[str, ...] = ()
+    main_pid: int = 0
+    source: str = ""
+    alone: bool = True
+    parent_pid: int = 1
+    parent: str = ""
+    contained: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class DataState:
     """The relevant files in the data directory of an instance. Sizes are in bytes, and None if the file doesn't exist.
 
@@ -219,6 +243,9 @@ class HostState:
         restoring: instances that keep clients out, because a backup is being restored into them.
         trust: the CAs that the servers trust, and the host's certificate, as PEM; empty without TLS.
         adopted: ports of all servers of this cluster that a deploy has set up on the host, as the guard has noted them.
+        origins: by process ID, what runs the servers that no deploy has started.
+        unfinished_takeovers: ports whose takeover has begun, and has not copied all data.
+        retired_units: all names of the services that takeovers have replaced, or begun to.
         sidecars: port and service of each sidecar that a deploy has set up on the host.
         unmarked: instances that have a pidfile but no mark that they run; a crash of these would go unnoticed.
         started: by instance, the sha256 of the configuration that the running server started with.
@@ -287,6 +314,9 @@ class HostState:
     restoring: tuple[str, ...] = ()
     trust: tuple[str, str] = ("", "")
     adopted: tuple[int, ...] = ()
+    origins: tuple[tuple[int, Origin], ...] = ()
+    unfinished_takeovers: tuple[int, ...] = ()
+    retired_units: tuple[str, ...] = ()
     pidfiles: tuple[tuple[str, int], ...] = ()
     sidecars: tuple[tuple[int, str], ...] = ()
     unmarked: tuple[str, ...] = ()

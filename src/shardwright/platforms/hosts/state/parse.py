@@ -20,6 +20,7 @@ from shardwright.platforms.hosts.state.model import (
     MountState,
     NodesState,
     Offers,
+    Origin,
     PathState,
     ProcessState,
     UnitState,
@@ -66,6 +67,21 @@ def _address(digits: str) -> str:
         return ""
 
 
+def _origin(row: list[str]) -> Origin:
+    _, unit, parent_pid, parent, others, place, *shown = row
+    properties = {name: value for name, _, value in (line.partition("=") for line in shown)}
+    return Origin(
+        unit=unit,
+        names=tuple(properties.get("Names", unit).split()),
+        main_pid=_number(properties.get("MainPID", "")),
+        source=properties.get("SourcePath", ""),
+        alone=not others,
+        parent_pid=_number(parent_pid),
+        parent=parent,
+        contained=place == "container",
+    )
+
+
 class _Reader:
     """The lines of the output by their first field. Missing fields at the end of a line read as empty."""
 
@@ -104,6 +120,9 @@ class _Reader:
             stale=tuple(r[0] for r in self.all("stale")),
             restoring=tuple(r[0] for r in self.all("restoring")),
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),
+            origins=tuple((_number(r[0]), _origin(r)) for r in self.all("origin")),
+            unfinished_takeovers=tuple(_number(r[0]) for r in self.all("takeover") if r[1] == "begun"),
+            retired_units=tuple(name for r in self.all("takeover") for name in r[2].split()),
             sidecars=tuple((_number(r[0]), r[1]) for r in self.all("sidecar")),
             pidfiles=tuple((r[0], _number(r[1])) for r in self.all("pidfile")),
             unmarked=tuple(r[0] for r in self.all("unmarked")),

@@ -34,6 +34,8 @@ from shardwright.platforms.hosts.state.offers import offer_refusals, package_dow
 from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, engine_paths, refused_changes
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
+from shardwright.platforms.hosts.takeover import refusals as takeover
+from shardwright.platforms.hosts.takeover.old_servers import old_servers
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
@@ -67,6 +69,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *noexec_refusals(who, spec, blueprint, state),
         *_backups(who, spec, blueprint, state),
         *_ports(who, blueprint, state),
+        *takeover.refusals(who, blueprint, state),
         *busy_mounts(who, blueprint, state),
         *marked_for_others(who, blueprint, state),
         *shared_directories(who, blueprint, state),
@@ -254,8 +257,9 @@ def _places(state: HostState) -> dict[str, tuple[int, bool, list[str]]]:
 def _ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
     told = _distribution_services(blueprint, state)
     homeless = {process.pid for _, process in servers_without_directory(blueprint, state)}
+    old = {one.instance: one.process.pid for one in old_servers(blueprint, state)}
     for instance in (*blueprint.instances, *blueprint.sidecars):
-        ours = server_process(instance, state, blueprint.manager)
+        ours = old.get(instance) or server_process(instance, state, blueprint.manager)
         taken: dict[int | None, list[int]] = {}
         for port in instance.ports:
             holders = state.holders(port)
@@ -272,10 +276,14 @@ def _ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardwr
 
 
 def _distribution_services(blueprint: Blueprint, state: HostState) -> dict[int, str]:
-    """The running servers that the distribution started, by process ID. Several units may name one process."""
+    """The running servers that the distribution started, by process ID. Several units may name one process.
+
+    Leaves out those that a deploy would take over.
+    """
     found: dict[int, str] = {}
+    old = {one.process.pid for one in old_servers(blueprint, state)}
     for unit in blueprint.engine.masked_units:
-        if state.unit(unit).active == "active":
+        if state.unit(unit).active == "active" and state.unit(unit).pid not in old:
             found.setdefault(state.unit(unit).pid, unit)
     return found
 

@@ -25,6 +25,7 @@ from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.offers import coming_version
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
+from shardwright.platforms.hosts.takeover.old_servers import serving_process
 from shardwright.server.config_lines import values_of
 from shardwright.spec.model import Mode, ServiceManager
 from shardwright.spec.sentinel import PORT_DISTANCE
@@ -277,8 +278,8 @@ def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
     target = blueprint.engine.product
     wanted = _coming(blueprint, state)
     for instance in blueprint.instances:
-        process = state.process(server_process(instance, state, blueprint.manager))
-        if process is None or not is_running(instance, state, blueprint.manager):
+        process = serving_process(instance, blueprint, state)
+        if process is None:
             continue
         product, version = _running_engine(process)
         if version is None:
@@ -306,9 +307,9 @@ def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]
     """
     guard = next(file for file in blueprint.files if file.path == blueprint.guard)
     for instance in blueprint.servers:
-        process = state.process(server_process(instance, state, blueprint.manager))
+        process = serving_process(instance, blueprint, state)
         data = state.data_of(instance.name)
-        if process is not None and is_running(instance, state, blueprint.manager):
+        if process is not None:
             yield from product_switch(instance.name, _running_engine(process)[0], blueprint.engine.product)
         elif data.mark and state.path(guard.path).sha256 != sha256_of(guard.content):
             yield from product_switch(instance.name, data.writer[0], blueprint.engine.product)

@@ -8,6 +8,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
+from shardwright.model.takeover import OldFiles
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.coming_restarts import OLD_TEMPLATE
 from shardwright.platforms.kubernetes.control.look_pods import Places
@@ -90,6 +91,10 @@ class PodSupervisor:
         except ShardwrightError as error:
             return dict.fromkeys(nodes, error.message)
         return {}
+
+    def take_over(self, node: Seat, files: OldFiles) -> str:  # noqa: ARG002
+        """See `ports.Supervisor.take_over`. No plan asks for it: `started` gives no pod an `old_runner`."""
+        return "only servers on hosts can be taken over"
 
     def withdraw(self, nodes: Collection[Seat]) -> None:
         """See `ports.Supervisor.withdraw`."""

@@ -1,0 +1,99 @@
+"""The old servers of a host: Redis or Valkey processes that serve in the place of our instances. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import ip_address
+
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.model import HostState, Origin, ProcessState
+from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+
+_LOGINS = ("ssh.service", "sshd.service")
+_SHELLS = ("sh", "dash", "bash")
+
+
+@dataclass(frozen=True, slots=True)
+class OldServer:
+    """A server or Sentinel that has the address and the ports of `instance`, and that no deploy has started."""
+
+    instance: Instance
+    process: ProcessState
+    origin: Origin
+
+    @property
+    def unit(self) -> str:
+        """The systemd service that runs this process and no other; empty if there is none."""
+        origin = self.origin
+        wrapped = origin.main_pid == origin.parent_pid and origin.parent in _SHELLS
+        is_main = origin.main_pid == self.process.pid or wrapped or origin.source.startswith("/etc/init.d/")
+        return origin.unit if origin.alone and is_main else ""
+
+    @property
+    def shared_unit(self) -> str:
+        """The service that has started it among other things, such as cron; empty if there is none."""
+        unit = self.origin.unit
+        return unit if not self.unit and unit.endswith(".service") and unit not in _LOGINS else ""
+
+    @property
+    def runner(self) -> str:
+        """What runs it, in words."""
+        return self.unit or f"pid {self.process.pid}, which has no service"
+
+
+def old_servers(blueprint: Blueprint, state: HostState) -> tuple[OldServer, ...]:
+    """The servers and Sentinels of the host that a deploy would take over."""
+    if not state.origins:
+        return ()
+    found = (_old_server(instance, blueprint, state) for instance in blueprint.instances)
+    return tuple(old for old in found if old is not None)
+
+
+def _old_server(instance: Instance, blueprint: Blueprint, state: HostState) -> OldServer | None:
+    port = instance.endpoint.port
+    was_ours = port in state.adopted or state.data_of(instance.name).held
+    if is_running(instance, state, blueprint.manager) or (was_ours and port not in state.unfinished_takeovers):
+        return None
+    for pid, origin in state.origins:
+        process = state.process(pid)
+        has_ports = all(pid in state.holders(port) for port in instance.ports)
+        if process is not None and has_ports and _has_address(instance, pid, state):
+            return OldServer(instance, process, origin)
+    return None
+
+
+def listening_addresses(instance: Instance, pid: int, state: HostState) -> tuple[str, ...]:
+    """The addresses at which a process accepts the clients of `instance`."""
+    return tuple(address for held, address in state.addresses if held == (instance.client_ports[0], pid))
+
+
+def _has_address(instance: Instance, pid: int, state: HostState) -> bool:
+    wanted = ip_address(instance.endpoint.host)
+    heard = map(ip_address, listening_addresses(instance, pid, state))
+    return any(address == wanted or address.is_unspecified for address in heard)
+
+
+def interrupted(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    """The instances whose old server has stopped, and whose data is not copied completely."""
+    running = [old.instance for old in old_servers(blueprint, state)]
+    begun = (i for i in blueprint.instances if i.endpoint.port in state.unfinished_takeovers)
+    return tuple(instance for instance in begun if instance not in running)
+
+
+def awaiting_takeover(blueprint: Blueprint, state: HostState) -> tuple[Instance, ...]:
+    """The instances that must not start before they have the data of an old server."""
+    return (*(old.instance for old in old_servers(blueprint, state)), *interrupted(blueprint, state))
+
+
+def serving_process(instance: Instance, blueprint: Blueprint, state: HostState) -> ProcessState | None:
+    """The process that serves for `instance`: ours, or an old server. None if there is none."""
+    if is_running(instance, state, blueprint.manager):
+        return state.process(server_process(instance, state, blueprint.manager))
+    old = _old_server(instance, blueprint, state)
+    return old.process if old is not None else None
+
+
+def old_units(blueprint: Blueprint, state: HostState) -> frozenset[str]:
+    """All names of the services that run old servers, or did before a takeover. A mask would block the way back."""
+    running = (name for old in old_servers(blueprint, state) if old.unit for name in old.origin.names)
+    return frozenset((*running, *state.retired_units))

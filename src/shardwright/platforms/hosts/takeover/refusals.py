@@ -1,0 +1,120 @@
+"""What forbids a takeover on a host, and what needs consent. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from ipaddress import ip_address
+
+from shardwright.errors import ApplyError, PlanError, ShardwrightError
+from shardwright.model.plan import Hazard
+from shardwright.model.takeover import CONSENT
+from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
+from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
+from shardwright.platforms.hosts.state.data_directories import instances_with_data
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.takeover.old_servers import OldServer, interrupted, listening_addresses, old_servers
+from shardwright.spec.model import ClusterSpec, Mode
+
+_SUPERVISORS = ("supervisord", "runsv", "s6-supervise", "supervise", "monit", "circusd", "daemon")
+_OWN_UNIT = "first give it a systemd service of its own, or replace this host"
+
+
+def refusals(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
+    """An error for each old server that a deploy can't take over safely."""
+    found = old_servers(blueprint, state)
+    for old in found:
+        for obstacle, hint in _obstacles(old, blueprint, state):
+            text = f"{who}: {old.instance.name} (pid {old.process.pid}) can't be taken over: {obstacle}"
+            yield PlanError("takeover-unsupported", text, hint=hint)
+    source = blueprint.engine.source
+    if not found or not isinstance(source, PackageSource) or engine_fits(blueprint, state):
+        return
+    packages = dict(state.packages)
+    server_package = packages_for(source, state)[:1]  # the others have no service
+    if installed := [f"{name} {packages[name]}" for name in server_package if name in packages]:
+        yield PlanError(
+            "takeover-upgrades",
+            f"{who}: cluster.yml wants another package than {installed[0]}; "
+            "its upgrade would restart the old services of all hosts at once",
+            hint="take over with the installed version under engine in cluster.yml, and upgrade after that",
+        )
+
+
+def _obstacles(old: OldServer, blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
+    """(what is in the way, what to do)."""
+    if old.origin.contained:
+        yield "it runs in a container", "replace this host"
+    elif old.shared_unit:
+        yield f"{old.shared_unit} has started it, and is not its own service", _OWN_UNIT
+    elif old.origin.parent in _SUPERVISORS:
+        yield f"{old.origin.parent} would start it again", _OWN_UNIT
+    elif state.init == "openrc":
+        yield "shardwright can't disable its service under OpenRC", "replace this host"
+    elif old.unit and state.uid != 0:
+        yield f"only root can disable {old.unit}", "use service_manager: systemd, and a login with sudo"
+    directory = old.process.directory
+    if any(directory == ours.path for ours in blueprint.directories):
+        yield f"a deploy would take its data directory {directory} from it", "choose other paths in cluster.yml"
+    for mount in blueprint.mounts:
+        if f"{directory}/".startswith(f"{mount.target.rstrip('/')}/") and mount.target not in dict(state.mounted):
+            yield f"the mount on {mount.target} would hide its data", "choose another mount point in cluster.yml"
+
+
+def hazards(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
+    """A hazard for each takeover on the host, and one for each server that has no replica to serve meanwhile."""
+    for old in old_servers(blueprint, state):
+        name = old.instance.name
+        fate = f"{old.unit} would be stopped and disabled"
+        if not old.unit:
+            fate = f"pid {old.process.pid} would be stopped (no service runs it: see that nothing starts it again)"
+        text = f"shardwright has not started {name}: {fate}, and {old.instance.service} would start with a copy of "
+        yield Hazard(CONSENT, name, f"{text}its data{_lost_addresses(old, state)}")
+        if not spec.replicas and old.instance in blueprint.servers:
+            text = f"{name} has no replica: it serves no client until its data is copied and loaded"
+            yield Hazard("restarts-without-replica", name, text)
+    for instance in interrupted(blueprint, state):
+        text = f"the takeover of {instance.name} was interrupted, and it is down; this run would finish it"
+        yield Hazard(CONSENT, instance.name, text)
+
+
+def _lost_addresses(old: OldServer, state: HostState) -> str:
+    wanted = old.instance.endpoint.host
+    heard = listening_addresses(old.instance, old.process.pid, state)
+    others = [address for address in heard if ip_address(address) != ip_address(wanted)]
+    return f"; it would listen only on {wanted}, no longer on {', '.join(others)}" if others else ""
+
+
+def absent_warnings(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
+    """(code, text) for each server that starts empty in a run that allows takeovers. Its old server may only be down."""
+    known = instances_with_data(blueprint, state)
+    for instance in blueprint.servers:
+        if instance not in known and instance.endpoint.port not in state.adopted:
+            yield (
+                "takeover-finds-none",
+                f"no server runs at {instance.name}, so there is none to take over: it starts empty",
+            )
+
+
+def unwatched_hazards(spec: ClusterSpec, hosts: Iterable[tuple[Blueprint, HostState]]) -> Iterator[Hazard]:
+    """A hazard if old servers have no Sentinels yet. Their primary stops without a failover."""
+    seen = list(hosts)
+    old = [one.instance for blueprint, state in seen for one in old_servers(blueprint, state)]
+    sentinel_ports = (
+        (i.client_ports[0], state) for plan, state in seen for i in plan.instances if i not in plan.servers
+    )
+    if spec.mode is Mode.SENTINEL and old and not any(state.holders(port) for port, state in sentinel_ports):
+        text = (
+            "no Sentinel runs, so the primary keeps its role: it serves no client until its data is copied and loaded"
+        )
+        yield Hazard("restarts-without-replica", old[0].name, text)
+
+
+def incomplete(who: str, blueprint: Blueprint, state: HostState, wanted: Iterable[str]) -> ShardwrightError | None:
+    """The error if instances with these names still have an old server after a deploy."""
+    names = {*wanted}
+    left = [old for old in old_servers(blueprint, state) if old.instance.name in names]
+    if not left:
+        return None
+    servers = "; ".join(f"{old.instance.name} still runs under {old.runner}" for old in left)
+    hint = "run the same command again: it takes over the rest"
+    return ApplyError("takeover-incomplete", f"{who}: {servers}", hint=hint)

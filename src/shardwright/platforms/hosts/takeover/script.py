@@ -1,0 +1,89 @@
+"""The shell that takes over one server, and the files that it leaves beside the server's configuration. Pure text.
+
+`PORT.old-server` has the facts about the old server as shell variables. `PORT.give-back` is the way back. Both stay on
+the host, so that neither an interrupted takeover nor the way back depends on the machine that began it.
+"""
+
+from __future__ import annotations
+
+import base64
+import shlex
+
+from shardwright.model.takeover import OldFiles
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, start_seconds
+from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.takeover.old_servers import OldServer
+from shardwright.rendering import render
+from shardwright.spec.model import ServiceManager
+
+SECONDS = 3600.0
+"""Limit for a whole takeover: the last snapshot, the copy, and the start."""
+STOP_SECONDS = 120
+SLOWEST_DISK = 10 * 2**20
+"""Bytes per second."""
+
+
+def base_path(instance: Instance) -> str:
+    """The path of the instance's files of a takeover, without their endings."""
+    return instance.config.removesuffix(".conf")
+
+
+def facts(old: OldServer, files: OldFiles) -> str:
+    """The text of `PORT.old-server`. Later versions must read it: add variables, and never rename one."""
+    values = {
+        "old_pid": str(old.process.pid),
+        "old_unit": old.unit,
+        "old_config": files.config,
+        "old_dir": files.directory,
+        "old_rdb": files.snapshot,
+        "old_aof_dir": files.aof_directory,
+        "old_aof": files.aof_name,
+        "old_nodes": files.nodes,
+        "old_primary": files.primary,
+        "stop_seconds": str(STOP_SECONDS + files.memory // SLOWEST_DISK),
+    }
+    names = " ".join(old.origin.names) if old.unit else ""
+    return "\n".join((f"# units: {names}", *(f"{name}={shlex.quote(value)}" for name, value in values.items()), ""))
+
+
+def library() -> str:
+    """The shell functions that `call` needs, beside those of every batch."""
+    return "\n".join((render("sh/as_user.sh.j2", {}), script_text("old_server.sh"), script_text("take_over.sh")))
+
+
+def call(blueprint: Blueprint, instance: Instance, old_facts: str) -> tuple[str, tuple[str, ...]]:
+    """Lines that describe our instance, and the words that take it over. Without `old_facts`, they only resume."""
+    ours = _our_side(blueprint, instance)
+    way_back = f"#!/bin/sh\n{script_text('give_back.sh')}\n{ours}\n{_shared()}\ngive_back\n"
+    return ours, ("take_over", _encoded(old_facts), _encoded(way_back))
+
+
+def _shared() -> str:
+    return f"{render('sh/as_user.sh.j2', {})}\n{script_text('old_server.sh')}"
+
+
+def _our_side(blueprint: Blueprint, instance: Instance) -> str:
+    port, one = str(instance.endpoint.port), (instance,)
+    values = {
+        "base": base_path(instance),
+        "port": port,
+        "new_dir": instance.data,
+        "new_user": blueprint.user.name if blueprint.user else "",
+        "new_service": instance.service,
+        "guard": blueprint.guard,
+    }
+    if blueprint.manager is ServiceManager.SYSTEMD:
+        listening = f"{instance.service}={instance.client_ports[0]:04X}"
+        begin = ("start_systemd", str(start_seconds(blueprint)), data_pattern(one), listening)
+        start = f'enable_systemd "$new_service" && {shlex.join(begin)}'
+        stop = 'systemctl -q disable --now "$new_service"'
+    else:
+        start = shlex.join(("start_direct", blueprint.control, log_pattern(one), data_pattern(one), port))
+        stop = shlex.join((blueprint.control, "stop", port))
+    variables = (f"{name}={shlex.quote(value)}" for name, value in values.items())
+    return "\n".join((*variables, f"start_new() {{ {start}; }}", f"stop_new() {{ {stop}; }}"))
+
+
+def _encoded(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()

@@ -1,0 +1,101 @@
+"""Which processes count as old servers, and what a deploy does and refuses beside them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from shardwright.app.environment import Environment
+from shardwright.errors import PlanError
+from shardwright.model.takeover import OldFiles
+from shardwright.platforms.hosts.blueprint.model import Blueprint
+from shardwright.platforms.hosts.changes.plan import changes
+from shardwright.platforms.hosts.changes.restarts import takeover_change
+from shardwright.platforms.hosts.state import preflight
+from shardwright.platforms.hosts.state.data_directories import instances_with_data
+from shardwright.platforms.hosts.state.model import DataState, HostState, Origin, ProcessState, UnitState
+from shardwright.platforms.hosts.takeover.old_servers import old_servers
+from shardwright.platforms.hosts.takeover.refusals import hazards, incomplete
+
+PID = 400
+DEBIAN = Origin("redis-server.service", ("redis-server.service", "redis.service"), PID, parent="systemd")
+
+
+@pytest.fixture
+def old(bare: HostState, running: HostState) -> HostState:
+    """A host on which Debian's service runs a node of a cluster."""
+    process = ProcessState(PID, "redis-server", "/var/lib/redis", running.server, running.engine)
+    return replace(
+        bare,
+        packages=running.packages,
+        engine=running.engine,
+        server=running.server,
+        processes=(process,),
+        origins=((PID, DEBIAN),),
+        listeners=((6379, PID), (16379, PID)),
+        addresses=(((6379, PID), "0.0.0.0"),),
+        units=tuple((name, UnitState("loaded", "active", "enabled", PID)) for name in DEBIAN.names),
+    )
+
+
+def codes(environment: Environment, blueprint: Blueprint, state: HostState) -> list[str]:
+    return [error.code for error in preflight.refusals(environment.spec, environment.spec.hosts[0], blueprint, state)]
+
+
+def test_an_old_server_is_neither_masked_nor_joined_by_ours(environment, blueprint, old) -> None:
+    assert codes(environment, blueprint, old) == []
+    assert [c.text for c in changes(blueprint, old).changes if c.text.startswith(("mask", "start", "enable"))] == []
+    assert instances_with_data(blueprint, old) == blueprint.servers
+    hazard, *_ = hazards(environment.spec, blueprint, old)
+    assert (hazard.code, "no longer on 0.0.0.0" in hazard.message) == ("take-over", True)
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"addresses": (((6379, PID), "127.0.0.1"),)},
+        {"listeners": ((6379, PID),)},
+        {"adopted": (6379,)},
+        {"data": (("h1:6379", DataState(rdb=100)),)},
+    ],
+    ids=["another address", "no bus", "a deploy was here", "our directory has data"],
+)
+def test_other_servers_on_the_port_are_left_alone(environment, blueprint, old, other) -> None:
+    state = replace(old, **other)
+    assert old_servers(blueprint, state) == ()
+    assert "distribution-service-running" in codes(environment, blueprint, state)
+
+
+@pytest.mark.parametrize(
+    "origin",
+    [
+        replace(DEBIAN, contained=True),
+        replace(DEBIAN, alone=False),
+        Origin("supervisor.service", main_pid=7, parent_pid=7, parent="supervisord"),
+        Origin(parent_pid=7, parent="runsv"),
+    ],
+)
+def test_a_server_that_something_else_would_start_again_is_refused(environment, blueprint, old, origin) -> None:
+    assert codes(environment, blueprint, replace(old, origins=((PID, origin),))) == ["takeover-unsupported"]
+
+
+def test_an_upgrade_of_the_package_is_refused(environment, blueprint, old) -> None:
+    newer = replace(blueprint, engine=replace(blueprint.engine, versions=">=7.2"))
+    assert "takeover-upgrades" in codes(environment, newer, old)
+
+
+def test_an_interrupted_takeover_is_finished_and_nothing_starts_empty(blueprint, bare) -> None:
+    texts = [change.text for change in changes(blueprint, replace(bare, unfinished_takeovers=(6379,))).changes]
+    assert ("finish the takeover of h1:6379" in texts, "start h1:6379" in texts) == (True, False)
+
+
+def test_a_takeover_closes_no_port(blueprint, old) -> None:
+    (server,) = old_servers(blueprint, old)
+    with pytest.raises(PlanError, match=r"tls-port 6380, and .* wants 6379 and 0"):
+        takeover_change(blueprint, server, OldFiles("", ports=(6379, 6380)))
+
+
+def test_an_old_server_that_is_left_fails_the_deploy(blueprint, old, running) -> None:
+    assert "still runs under redis-server.service" in str(incomplete("h1", blueprint, old, ["h1:6379"]))
+    assert incomplete("h1", blueprint, running, ["h1:6379"]) is None
