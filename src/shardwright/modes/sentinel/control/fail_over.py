@@ -1,14 +1,14 @@
 """`hand_over`: a planned failover that loses no acknowledged write.
 
 Some Sentinels can't coordinate a failover: they promote a replica, and tell the old primary later. For these,
-`hand_over` pauses the writes of clients until the replica has all earlier writes and is the primary. Then it makes the
-old primary a replica and closes its client connections. If this run dies meanwhile, writes continue after at most
-`HELD` seconds.
+`hand_over` pauses the writes of clients until the replica has all earlier writes and is the primary, and the other
+Sentinels know that. Then it makes the old primary a replica and closes its client connections. If this run dies
+meanwhile, writes continue after at most `HELD` seconds.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from shardwright.model.plan import Failover
 from shardwright.model.progress import Moment, ProgressEvent
@@ -20,7 +20,7 @@ from shardwright.modes.sentinel.parsing import parse_known
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.replies import Unreadable, number, parse_fields, text_of
+from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
 
 TIMEOUT = 2.0
 """Time limit in seconds for one answer."""
@@ -32,6 +32,8 @@ MOMENT = 600
 """When to start a failover, in ms after a Sentinel polled a replica. It then ends just before the next poll."""
 MOMENT_LIMIT = 12.0
 """Seconds to wait for that moment. It comes every 10 s."""
+NEWS_LIMIT = 2.0
+"""Seconds to wait until the other Sentinels name the new primary. A client that asks earlier comes back to the old one."""
 REPLICATION: Command = ("INFO", "replication")
 
 
@@ -44,6 +46,8 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
     _await_moment(sentinel, state.servers[step.node].at, topology, context)
     if is_coordinated(state.sentinels[sentinel]):
         return _coordinated(sentinel, step.node, topology, context)
+    others = [seat for seat in topology.sentinels if seat != sentinel]
+    named = _named_primaries(others, topology, context)
     started = context.clock.now()
     begun = False
     try:
@@ -62,6 +66,7 @@ def hand_over(step: Failover, topology: Topology, state: State, context: RunCont
         limit = int(dict(topology.options)["failover-timeout"]) / 1000 + TIMEOUT
         if not _await(lambda: _role(step.node, context) == "master", limit, step, context):
             return f"{step.node} did not become the primary within {limit:.0f} s"
+        _await(lambda: named.isdisjoint(_named_primaries(others, topology, context)), NEWS_LIMIT, step, context)
         context.transport.ask({step.primary: step_down(step.node, context.transport)}, timeout=TIMEOUT)
         detail = f"writes waited for {context.clock.now() - started:.1f} s"
         context.progress(ProgressEvent(Moment.WAITING, "fail over", detail))
@@ -79,6 +84,14 @@ def _coordinated(sentinel: Seat, heir: Seat, topology: Topology, context: RunCon
         context.transport.ask({heir: REPORT_OFFSET}, timeout=TIMEOUT)
         context.clock.sleep(0.01)
     return refused
+
+
+def _named_primaries(sentinels: Iterable[Seat], topology: Topology, context: RunContext) -> set[tuple[str, str]]:
+    """The addresses and ports that these Sentinels give to clients. Leaves out those that do not answer."""
+    asked = dict.fromkeys(sentinels, (("SENTINEL", "MASTER", topology.primary_name),))
+    answers = context.transport.ask(asked, timeout=TIMEOUT).values()
+    watches = (parse_settings(answer[0]) for answer in answers if not isinstance(answer, Silence))
+    return {(watch["ip"], watch["port"]) for watch in watches if "ip" in watch}
 
 
 def _await_moment(sentinel: Seat, heir: Address, topology: Topology, context: RunContext) -> None:
