@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
 
 import pytest
 import redis
 from tests.kit import old_setups as setups
+from tests.kit.certificates import Authority
 from tests.kit.environments import Result
 from tests.kit.lab import Lab, LabHost
 from tests.kit.old_setups import PASSWORD, Adopted, Old, install, on_all
@@ -195,8 +197,40 @@ def test_without_sentinels_the_primary_stays_at_its_address(lab: Lab, tmp_path: 
     assert_taken_over(olds)
     assert [failure for failure in told.failed if "ReadOnly" in failure] == told.misread == []
     assert primary.client.mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
-    named = {Old(host, 26379, "", "").client.sentinel_master("trial")["ip"] for host in hosts}
+    named = {Old(host, 26379, "").client.sentinel_master("trial")["ip"] for host in hosts}
     assert named == {primary.host.address}
+
+
+@pytest.mark.long
+def test_tls_users_and_disabled_commands_stay(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    on_all(lambda host: install(host, "redis-server"), hosts)
+    authority = Authority(tmp_path)
+    cert, key = authority.leaf("redis", ",IP:".join(host.address for host in hosts))
+    files = {"tls-ca-cert-file": authority.cert, "tls-cert-file": cert, "tls-key-file": key}
+    lines = ["port 0", "tls-port 6379", "tls-replication yes", "tls-cluster yes", "tls-auth-clients no"]
+    lines += [f"{name} /etc/redis/{path.name}" for name, path in files.items()]
+    lines += ["cluster-enabled yes", "user shop on >secret ~shop:* +@all -@admin", 'rename-command FLUSHALL ""']
+    for host, path in product(hosts, files.values()):
+        setups.write(host, f"/etc/redis/{path.name}", path.read_text(), "redis")
+    olds = [setups.debian_server(host, *lines, ca=authority.cert) for host in hosts]
+    members = " ".join(f"{host.address}:6379" for host in hosts)
+    hosts[0].exec(f"redis-cli --tls --cacert /etc/redis/ca.crt -a {PASSWORD} --cluster create {members} --cluster-yes")
+    wait_for(lambda: all(old.client.cluster("info")["cluster_state"] == "ok" for old in olds), limit=LIMIT)
+    login = {"username": "shop", "password": "secret", "ssl": True, "ssl_ca_certs": str(authority.cert)}
+    with redis.RedisCluster(hosts[0].address, 6379, **login) as shop:
+        shop.set("shop:greeting", "hello")
+    ids = node_ids(olds)
+    made = Adopted(tmp_path, olds[0], "--cacert", str(authority.cert), "--cert", str(cert), "--key", str(key))
+
+    assert (done := made.shardwright(*ALONE, timeout=600)).proved, done
+    assert_taken_over(olds)
+    assert node_ids(olds) == ids
+    with redis.RedisCluster(hosts[0].address, 6379, **login) as shop:
+        assert shop.get("shop:greeting") == b"hello"
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        olds[0].client.flushall()
+    assert (again := made.shardwright("deploy", ".")).changed_nothing, again
 
 
 def single(lab: Lab, tmp_path: Path, start: Callable[..., Old], *lines: str) -> tuple[Old, Adopted]:

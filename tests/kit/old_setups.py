@@ -5,6 +5,7 @@ Nothing here uses the package under test.
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -49,17 +50,18 @@ esac
 
 @dataclass(frozen=True)
 class Old:
-    """A server or Sentinel, and the service that runs it; `unit` is empty if it was started by hand."""
+    """A server or Sentinel, and the service that runs it; `unit` is empty if it was started by hand. `ca` is for TLS."""
 
     host: LabHost
     port: int
     unit: str
-    directory: str
+    ca: Path | None = None
 
     @property
     def client(self) -> redis.Redis:
         """A client that does not retry."""
         given = {"password": PASSWORD, "socket_timeout": 10, "decode_responses": True, "retry": Retry(NoBackoff(), 0)}
+        given |= {"ssl": True, "ssl_ca_certs": str(self.ca)} if self.ca else {}
         return redis.Redis(self.host.address, self.port, **given)
 
     def answers(self) -> bool:
@@ -115,10 +117,10 @@ def _started(old: Old) -> Old:
     return old
 
 
-def debian_server(host: LabHost, *lines: str) -> Old:
+def debian_server(host: LabHost, *lines: str, ca: Path | None = None) -> Old:
     """The package's own service, with lines added to its configuration."""
     host.exec("cat >>/etc/redis/redis.conf", stdin=_lines(f"bind {host.address} 127.0.0.1", *LOGIN, *lines))
-    return _started(Old(host, 6379, "redis-server.service", "/var/lib/redis"))
+    return _started(Old(host, 6379, "redis-server.service", ca))
 
 
 def debian_instance(host: LabHost, port: int, *lines: str) -> Old:
@@ -126,14 +128,14 @@ def debian_instance(host: LabHost, port: int, *lines: str) -> Old:
     names = (f"dbfilename dump-{port}.rdb", f"appendfilename {port}.aof", f"cluster-config-file nodes-{port}.conf")
     own = (f"port {port}", "dir /var/lib/redis", f"pidfile /run/redis-{port}/redis-server.pid", *names)
     write(host, f"/etc/redis/redis-{port}.conf", _lines(*own, *LOGIN, *lines), "redis")
-    return _started(Old(host, port, f"redis-server@{port}.service", "/var/lib/redis"))
+    return _started(Old(host, port, f"redis-server@{port}.service"))
 
 
 def debian_sentinel(host: LabHost, primary: Old) -> Old:
     """The service of the package redis-sentinel."""
     host.exec("systemctl stop redis-sentinel && sed -i '/mymaster/d; /^user default/d' /etc/redis/sentinel.conf")
     host.exec("cat >>/etc/redis/sentinel.conf", stdin=_watch(primary))
-    return _started(Old(host, 26379, "redis-sentinel.service", "/var/lib/redis"))
+    return _started(Old(host, 26379, "redis-sentinel.service"))
 
 
 def _watch(primary: Old) -> str:
@@ -148,13 +150,13 @@ def install_own_build(host: LabHost) -> None:
     host.exec("mkdir -p /opt/redis/bin && cp /usr/bin/redis-check-rdb /opt/redis/bin/redis-server")
 
 
-def _daemon(host: LabHost, port: int, name: str, pidfile: str, text: str) -> tuple[str, str]:
+def _daemon(host: LabHost, port: int, name: str, pidfile: str, text: str) -> str:
     config, directory = f"/etc/redis/{name}.conf", f"/var/lib/redis/{port}"
     write(
         host, config, _lines("daemonize yes", f"pidfile {pidfile}", f"dir {directory}", f"port {port}") + text, "redis"
     )
     host.exec(f"install -d -o redis -g redis /etc/redis {directory}")
-    return config, directory
+    return config
 
 
 def role_server(host: LabHost, *lines: str, name: str = "redis_6379") -> Old:
@@ -168,25 +170,25 @@ def role_sentinel(host: LabHost, primary: Old) -> Old:
 
 
 def _role(host: LabHost, port: int, name: str, text: str, flags: str) -> Old:
-    config, directory = _daemon(host, port, name, f"/run/{name}/pid", text)
+    config = _daemon(host, port, name, f"/run/{name}/pid", text)
     unit = FORKING_UNIT.format(name=name, config=config, flags=flags, port=port, password=PASSWORD)
     write(host, f"/etc/systemd/system/{name}.service", unit)
-    return _started(Old(host, port, f"{name}.service", directory))
+    return _started(Old(host, port, f"{name}.service"))
 
 
 def init_script_server(host: LabHost, *lines: str) -> Old:
     """A daemon of root with a script in /etc/init.d."""
-    config, directory = _daemon(host, 6379, "redis_6379", "/run/redis_6379.pid", _lines(*LOGIN, *lines))
+    config = _daemon(host, 6379, "redis_6379", "/run/redis_6379.pid", _lines(*LOGIN, *lines))
     write(host, "/etc/init.d/redis_6379", INIT_SCRIPT.format(name="redis_6379", config=config))
     host.exec("chmod +x /etc/init.d/redis_6379")
-    return _started(Old(host, 6379, "redis_6379.service", directory))
+    return _started(Old(host, 6379, "redis_6379.service"))
 
 
 def server_by_hand(host: LabHost, *lines: str) -> Old:
     """A daemon that somebody has started in a login."""
-    config, directory = _daemon(host, 6379, "by-hand", "/var/lib/redis/6379/pid", _lines(*LOGIN, *lines))
+    config = _daemon(host, 6379, "by-hand", "/var/lib/redis/6379/pid", _lines(*LOGIN, *lines))
     host.ssh(f"sudo -u redis /opt/redis/bin/redis-server {config}")
-    return _started(Old(host, 6379, "", directory))
+    return _started(Old(host, 6379, ""))
 
 
 class Adopted(Played):
@@ -198,7 +200,8 @@ class Adopted(Played):
         named = ("--name", "trial", "--password-env", "OLD_PASSWORD", *options)
         done = self.shardwright("adopt", f"{host.address}:{member.port}", *named)
         assert done.code == 0, done
-        self.text = (directory / "inventories/trial/cluster.yml").read_text()
+        shutil.copytree(directory / "inventories/trial", directory, dirs_exist_ok=True)
+        self.text = (directory / "cluster.yml").read_text()
         self.text += f"\nssh: {{user: deploy, key: {host.ssh_key}, known_hosts: {host.known_hosts}}}\n"
         self.write(self.text)
 

@@ -93,7 +93,9 @@ stop_old() { # Not by its service, which may skip the last snapshot, or kill it 
 }
 
 settle_old() { # its own commands for a stop must not reach our server
-  [ -z "$old_unit" ] || timeout 120 systemctl stop "$old_unit"
+  [ -n "$old_unit" ] || return 0
+  timeout 120 systemctl stop "$old_unit" || return 1
+  systemctl reset-failed "$old_unit" 2>/dev/null || true # they have found no server
 }
 
 clear_new() {
