@@ -178,7 +178,8 @@ class SnapshotServer:
         log = self._log.read_text("utf-8", "replace").splitlines() if self._log.exists() else []
         if any(map(_MODULE_FAULT.search, log)):
             raise module_fault(f"{self._file} can't be read", log)
-        raise _refused(self._file, " / ".join(log[-3:]) or "the server did not start")
+        faults = [fault for line in log if (fault := line.partition(" # ")[2]) and not fault.startswith("WARNING")]
+        raise _refused(self._file, " / ".join((faults or log)[-3:]) or "the server did not start")
 
 
 @contextmanager
