@@ -248,9 +248,12 @@ def test_files_that_are_no_whole_snapshots_are_refused(cluster: Local, tmp_path:
     ):
         bad.write_bytes(content)
         assert says(
-            done := run(cluster, "import", "--from", good, "--from", bad), 4, "import-file-unreadable", words
+            done := run(cluster, "import", "--from", good, "--from", bad, "--server", bundled_binary()), 4, "import-file-unreadable", words
         ), done
     assert advised("import-file-unreadable", done.out, "--server") == "--server"
+    with old_server(tmp_path, bundled_binary(), appendonly="yes") as old:
+        old.set("later", "1")
+        says(run(cluster, "import", "--from", next(tmp_path.rglob("appendonlydir"))), 4, "part of an append-only file")
     assert contents(servers(cluster)) == {}
 
 

@@ -262,6 +262,11 @@ def test_a_machine_without_the_module_backs_up_but_refuses_to_copy_keys(deployme
     succeeded(deployment.run("restore", *into_running))
     assert deployment.each_key("TALLY.GET") == {1}
 
+    deployment.each_key("DEL")
+    snapshots = str(next(deployment.directory.glob("backups/**/*.rdb")).parent)
+    assert "60 keys of special types" in succeeded(deployment.run("import", "--from", snapshots)).out
+    assert deployment.each_key("TALLY.GET") == {1}
+
 
 @pytest.mark.long
 def test_indexes_outside_the_keys_are_not_lost_without_consent(deployment: Deployment) -> None:

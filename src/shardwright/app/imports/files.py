@@ -25,7 +25,7 @@ from shardwright.imports.control.checks import Checks
 from shardwright.imports.control.compare import Comparison, differing_functions
 from shardwright.imports.control.copy_keys import Copier, copy_functions
 from shardwright.imports.control.duplicates import KeyNames
-from shardwright.imports.control.rdb_files import RdbFile, identity_of, rdb_files, unreadable
+from shardwright.imports.control.rdb_files import AOF_HINT, RdbFile, identity_of, rdb_files, unreadable
 from shardwright.imports.control.source import Source
 from shardwright.imports.control.target import Target
 from shardwright.imports.mark import LIBRARY, ImportMark
@@ -62,7 +62,8 @@ def import_files(session: Session) -> None:
         checks, counts, source = _check(session, target, files, loaded, resumed=resumed)
         amount = _amount(checks, name, target)
         if _is_there(checks, target):
-            session.notes.append(f"nothing to import: the servers have all {count(checks.keys, 'key')} of {name}")
+            found = f"the servers have all {count(checks.keys, 'key')} of" if checks.keys else "there is no key in"
+            session.notes += (*_remarks(checks, ""), f"nothing to import: {found} {name}")
             return
         if session.request.dry:
             session.notes += (f"would import {amount}", *_remarks(checks, "would be"))
@@ -94,11 +95,11 @@ def _loadable(session: Session, file: RdbFile) -> _Loadable:
             raise
         chosen = _Loadable(file, session.bundled_program, error)
     notes = file.notes(chosen.program)
-    if notes.get("aof-preamble") == "1":
-        hint = "start a server with it, run SAVE there, and import that server's dump.rdb"
-        raise unreadable(f"{file.path} is an append-only file; only the snapshot at its start could be read", hint)
-    if notes.get("aof-base") == "1":
-        session.warn(f"{file.path} is the base of an append-only file: the writes in its *.incr.aof are not imported")
+    is_base = notes.get("aof-base") == "1"
+    if notes.get("aof-preamble") == "1" or (is_base and file.has_increments()):
+        raise unreadable(f"{file.path} is a part of an append-only file, whose later writes would be left out", AOF_HINT)
+    if is_base:
+        session.warn(f"{file.path} is the base of an append-only file: the writes since are not in it")
     memory = notes.get("used-mem", "")
     hazards = tuple(local_hazards(max(file.size, int(memory) if memory.isdecimal() else 0), available_memory()))
     if refusal := missing_consent(hazards, session.request.allow, f"loading {file.path}"):
@@ -188,7 +189,7 @@ def _amount(checks: Checks, name: str, target: Target) -> str:
 def _remarks(checks: Checks, verb: str) -> Iterator[str]:
     if checks.expired:
         yield f"expired, and left out: {count(checks.expired, 'key')}"
-    if checks.equal:
+    if 0 < checks.equal < checks.keys:
         yield f"there already, with the same value: {count(checks.equal, 'key')}"
     if checks.replaced:
         yield f"{verb} replaced: {checks.replaced}"

@@ -20,13 +20,14 @@ from shardwright.errors import PlanError
 UNREADABLE = "import-file-unreadable"
 EDGE = 4096
 """Bytes at each end of a file that identify it. They include the time when it was saved, and its checksum."""
+AOF_HINT = "start a server with it, run SAVE there, and import that server's dump.rdb"
 _OTHER_FILES = {
     b"\x1f\x8b": ("is compressed with gzip", "unpack it first"),
     b"\x28\xb5\x2f\xfd": ("is compressed with zstd", "unpack it first"),
     b"\xfd7zXZ": ("is compressed with xz", "unpack it first"),
     b"PK\x03\x04": ("is a zip archive", "unpack it first"),
     b"age-encryption": ("is encrypted with age", "decrypt it first; for a backup of shardwright, use restore"),
-    b"*": ("is an append-only file", "start a server with it, run SAVE there, and import that server's dump.rdb"),
+    b"*": ("is an append-only file", AOF_HINT),
 }
 _HOW_TO_SAVE = "get a snapshot from the server:  redis-cli --rdb dump.rdb"
 _FIELD = re.compile(r"AUX FIELD ([\w-]+) = '([^'\n]*)'")
@@ -75,6 +76,10 @@ class RdbFile:
         """Raise `UNREADABLE` if the file was replaced, as a server does each time it saves."""
         if RdbFile.of(self.path) != self:
             raise unreadable(f"{self.path} has changed during the import", "import a copy that no server writes to")
+
+    def has_increments(self) -> bool:
+        """Return whether an append-only file continues beside it."""
+        return any(file.stat().st_size for file in self.path.parent.glob("*.incr.aof"))
 
     def notes(self, program: Path) -> dict[str, str]:
         """Return what the server noted about itself, such as ``used-mem``. Its check reads that from the file's start."""
