@@ -226,7 +226,7 @@ def test_a_failover_during_the_import_is_noticed(cluster: Local, tmp_path: Path,
 def test_a_refused_key_fails_the_import(cluster: Local, tmp_path: Path) -> None:
     words = ("import", "--from", file_with(tmp_path, "dump.rdb", {"a": "1"}))
     owner = raw("127.0.0.1", client(cluster).get_node_from_key("a").port, CANARY)
-    owner.execute_command("ACL", "SETUSER", "default", "-restore")
+    owner.execute_command("ACL", "SETUSER", "default", "-set")
     try:
         failed = says(run(cluster, *words), 5, "import-failed", "rejects the key 'a'", "NOPERM")
     finally:
@@ -248,7 +248,10 @@ def test_files_that_are_no_whole_snapshots_are_refused(cluster: Local, tmp_path:
     ):
         bad.write_bytes(content)
         assert says(
-            done := run(cluster, "import", "--from", good, "--from", bad, "--server", bundled_binary()), 4, "import-file-unreadable", words
+            done := run(cluster, "import", "--from", good, "--from", bad, "--server", bundled_binary()),
+            4,
+            "import-file-unreadable",
+            words,
         ), done
     assert advised("import-file-unreadable", done.out, "--server") == "--server"
     with old_server(tmp_path, bundled_binary(), appendonly="yes") as old:

@@ -97,7 +97,9 @@ def _loadable(session: Session, file: RdbFile) -> _Loadable:
     notes = file.notes(chosen.program)
     is_base = notes.get("aof-base") == "1"
     if notes.get("aof-preamble") == "1" or (is_base and file.has_increments()):
-        raise unreadable(f"{file.path} is a part of an append-only file, whose later writes would be left out", AOF_HINT)
+        raise unreadable(
+            f"{file.path} is a part of an append-only file, whose later writes would be left out", AOF_HINT
+        )
     if is_base:
         session.warn(f"{file.path} is the base of an append-only file: the writes since are not in it")
     memory = notes.get("used-mem", "")

@@ -107,7 +107,7 @@ class Checks:
         finds_ttls = not has_field_ttls(self._engine.product, _version(self._engine)) and any(
             _EXPIRING_FIELDS.search(line) for line in info.values()
         )
-        is_plain = not (weighs or converts or has_modules or load.expiring) and source.slots == ALL_SLOTS
+        is_plain = not (weighs or converts or has_modules) and source.slots == ALL_SLOTS
         if self._occupied or self._names or not is_plain:
             survey = _Survey(source, weighs, finds_ttls, len(self._needs))
             for database in load.databases:
@@ -118,6 +118,9 @@ class Checks:
             shares = [weight / max(1, survey.weight) for weight in survey.weights]
         else:
             databases = Counter(load.databases)
+            if load.expiring:
+                databases = Counter({database: sum(map(len, source.scan(database))) for database in databases})
+                self.expired += max(0, load.keys - databases.total())
             shares = [len(shard.slots) / len(ALL_SLOTS) for shard in self._target.shards]
         self._needs = [need + memory * share for need, share in zip(self._needs, shares, strict=True)]
         self.keys += databases.total()

@@ -1,6 +1,6 @@
 """`Comparison`: compares the keys of a source with the target's, whatever their engines. Read-only.
 
-It uses the digests of ``verify --deep``, so values stay on the servers. Short strings are first compared a batch at a
+It uses the digests of ``verify --deep``, so values stay on the servers. Small keys are first compared a batch at a
 time. Streams are also compared by what a copy by commands could lose: counters, consumers, and pending entries.
 
 Both sides expire keys and fields by their own clocks. So what one side lacks is no difference if it is due by now.
@@ -70,20 +70,18 @@ class Comparison:
         """Yield the differences among these keys. One that neither side has is equal."""
         for chunk in batched(keys, 2 * SCANNED):
             shares = self._target.shares(chunk, self._source.slots)
-            yield from self._compare(database, self._without_equal_strings(database, shares))
+            yield from self._compare(database, self._glance(database, shares))
             self.keys += sum(map(len, shares.values()))
             self._on_progress(self.keys)
 
-    def _without_equal_strings(self, database: int, shares: Shares) -> Shares:
+    def _glance(self, database: int, shares: Shares) -> Shares:
+        """Return the keys that need a closer look."""
         chunks = {seat: [*batched(keys, LISTED)] for seat, keys in shares.items()}
-        requests = {seat: [_on_keys("strings", chunk) for chunk in chunks[seat]] for seat in chunks}
+        requests = {seat: [_on_keys("glance", chunk) for chunk in chunks[seat]] for seat in chunks}
         rest: dict[Seat, list[bytes]] = {seat: [] for seat in shares}
         for seat, pairs in self._on_both(database, requests).items():
             for chunk, (original, copy) in zip(chunks[seat], pairs, strict=True):
-                if isinstance(original, bytes) and original == copy:
-                    rest[seat] += [chunk[int(position)] for position in original.split()[1:]]
-                else:
-                    rest[seat] += chunk
+                rest[seat] += _unproved(chunk, original, copy)
         return rest
 
     def _compare(self, database: int, shares: Shares) -> Iterator[Difference]:
@@ -272,6 +270,23 @@ def differing_functions(libraries: Mapping[str, bytes], target: Target) -> Itera
                 yield f"{seat} lacks the library {name}"
             elif loaded[name] != code:
                 yield f"{seat} has other code in the library {name}"
+
+
+def _unproved(keys: Sequence[bytes], original: Reply, copy: Reply) -> Sequence[bytes]:
+    """Return the keys that two replies of ``glance`` do not show to be equal."""
+    if not isinstance(original, bytes) or not isinstance(copy, bytes):
+        return keys
+    (strings, *others), (copied_strings, *copies) = original.split(), copy.split()
+    if strings != copied_strings or len(others) != len(copies):
+        return keys
+    unproved = []
+    for other, copied in zip(others, copies, strict=True):
+        if other != copied or other.endswith(b":"):
+            position = other.partition(b":")[0]
+            if position != copied.partition(b":")[0]:
+                return keys  # the equal strings are of different keys
+            unproved.append(keys[int(position)])
+    return unproved
 
 
 def _as_source(target: Target, seat: Seat) -> Source:

@@ -7,6 +7,7 @@ knows the format. No client sees half of a key: a large one is built under anoth
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import count
@@ -16,7 +17,18 @@ from shardwright.adapters.logged_in_socket import packed
 from shardwright.backups.control.primary_stream import AHEAD, PrimaryStream
 from shardwright.backups.control.snapshot_trial import read_engine
 from shardwright.engines.snapshot_formats import format_of, reads
-from shardwright.imports.control.source import COMMANDS, DUMPED, GONE, LARGE, LISTED, STRING, Row, Source, batched
+from shardwright.imports.control.source import (
+    COMMANDS,
+    DUMPED,
+    GONE,
+    LARGE,
+    LISTED,
+    STRING,
+    Row,
+    Source,
+    batched,
+    read_ahead,
+)
 from shardwright.imports.control.target import Target
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT, slot_of
@@ -102,10 +114,11 @@ class Copier:
         self.dumps = takes_dumps(source, target)
 
     def copy_all(self) -> Copied:
-        """Copy all keys. Returns when the primaries have confirmed them."""
+        """Copy all keys, and wait until the primaries confirm. `on_progress` may use the source, but not its transport."""
         copied = Copied()
         for database in self._source.load().databases:
-            self._write(database, self._source.rows(database, None, *self._sizes(self.dumps)), copied)
+            with closing(read_ahead(self._source.rows(database, None, *self._sizes(self.dumps)))) as batches:
+                self._write(database, batches, copied)
         return copied
 
     def copy(self, database: int, keys: Sequence[bytes]) -> Copied:
@@ -168,11 +181,7 @@ class Copier:
 
     def _commands(self, rows: Sequence[Row]) -> list[bytes]:
         replace = self._replace
-        dumped = ((key, expires, value) for key, expires, form, value in rows if form == DUMPED)
-        restores = packed_restores(dumped, replace=replace)
-        if len(restores) == len(rows):
-            return restores
-        commands, next_restore = [], iter(restores).__next__
+        commands = []
         for key, expires, form, value in rows:
             if form == STRING:
                 commands.append(packed_set(key, expires, value, replace=replace))
@@ -181,7 +190,7 @@ class Copier:
             elif form == GONE:
                 commands.append(packed(delete_key(key)))
             else:
-                commands.append(next_restore())
+                commands += packed_restores([(key, expires, value)], replace=replace)
         return commands
 
     def _confirm(self, index: int, copied: Copied) -> None:

@@ -6,8 +6,10 @@ The script joins many keys into one string, because parsing a reply for each key
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+import threading
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
 from typing import NamedTuple, TypeVar, cast
@@ -94,11 +96,13 @@ class Source:
     slots: SlotSet = ALL_SLOTS
     changing: bool = False
     failed: Callable[[str], ShardwrightError] = _unanswered
+    _turn: threading.Lock = field(default_factory=threading.Lock, compare=False, repr=False)
 
     def send(self, commands: Sequence[Command], database: int = 0) -> Sequence[Reply]:
         """Send commands that only read, and return their replies, which may be errors."""
         batch = (("SELECT", database), *commands, ("SELECT", 0)) if database else commands
-        answer = self.transport.ask({self.seat: batch}, timeout=SECONDS)[self.seat]
+        with self._turn:  # see `read_ahead`
+            answer = self.transport.ask({self.seat: batch}, timeout=SECONDS)[self.seat]
         if isinstance(answer, Silence):
             raise self._unreadable(answer.detail)
         if database and isinstance(answer[0], ReplyError):
@@ -175,6 +179,15 @@ class Source:
                 yield Sighting(names.split(SEPARATOR), [*map(int, weights.split())], traits)
             if cursor == b"0":
                 return
+
+
+def read_ahead(batches: Iterator[T]) -> Generator[T, None, None]:
+    """Yield the batches of a source, which reads the next one meanwhile. Close this before others use its transport."""
+    with ThreadPoolExecutor(1, thread_name_prefix="source") as reader:
+        reading = reader.submit(next, batches, None)
+        while (batch := reading.result()) is not None:
+            reading = reader.submit(next, batches, None)
+            yield batch
 
 
 def batched(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:

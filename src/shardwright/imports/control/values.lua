@@ -4,6 +4,7 @@
 local call, concat, format, min = redis.call, table.concat, string.format, math.min
 local LENGTH = {string = 'STRLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', hash = 'HLEN', stream = 'XLEN'}
 local WORDS, ELEMENTS = 1000, 2000 -- at most so many arguments in a command, and elements in a page
+local SHORT = 1024 -- bytes of a string for which SET is faster than DUMP, which compresses it
 local field_ttls = redis.REDIS_VERSION_NUM >= 0x070400 or (redis.VALKEY_VERSION_NUM or 0) >= 0x090000
 local page_bytes, commands = tonumber(ARGV[2]), {}
 
@@ -184,17 +185,19 @@ end
 
 function operation.rows()
     local separator, most, dump_bytes = ARGV[5], tonumber(ARGV[6]), tonumber(ARGV[7])
-    local last_byte = digits(page_bytes)
+    local string_bytes = dump_bytes > 0 and min(SHORT, page_bytes) or page_bytes
+    local last_byte = digits(string_bytes)
 
     local function value_of(key)
-        local dump = dump_bytes > 0 and call('DUMP', key)
-        if dump and #dump <= dump_bytes then return 'd', dump end
         local kind = call('TYPE', key).ok
         if kind == 'string' then
             local value = call('GETRANGE', key, '0', last_byte)
-            if #value > page_bytes then return 'l', '' end
-            return 's', value
+            if #value <= string_bytes then return 's', value end
+            if dump_bytes == 0 or call('STRLEN', key) > dump_bytes then return 'l', '' end
         end
+        local dump = dump_bytes > 0 and call('DUMP', key)
+        if dump and #dump <= dump_bytes then return 'd', dump end
+        if kind == 'string' then return 'l', '' end
         if kind == 'none' then return 'x', '' end
         if not page[kind] then return 'd', dump or call('DUMP', key) end
         local more, packed = read_page(key, kind, '0')
