@@ -186,7 +186,8 @@ def test_all_that_does_not_fit_is_named_before_the_first_write(cluster: Local, t
 
 
 def test_a_key_that_a_client_changes_fails_the_import(cluster: Local, tmp_path: Path, monkeypatch) -> None:
-    words = ("import", "--from", file_with(tmp_path, "dump.rdb", {"a": "1", "b": "2", "c": "3", "d": "4"}))
+    file = file_with(tmp_path, "dump.rdb", {"a": "1", "b": "2", "c": "3", "d": "4"})
+    words = ("import", "--from", file, "--server", bundled_binary())
     user = client(cluster)
     user.set("own", "0")
     says(run(cluster, *words, "--dry"), 0, "would import 4 keys")
@@ -297,6 +298,9 @@ def test_each_kind_of_difference_is_found(tmp_path: Path) -> None:
     last = 2**64 - 1
     harms = {
         "string:large": ("SETRANGE", (3 << 20) - 9, "different"),
+        "string:7": ("APPEND", "x"),
+        "list:small": ("LSET", 2, "x"),
+        "set:small": ("PEXPIREAT", LATER),
         "list:large": ("LSET", 4321, "x"),
         "numbers:large": ("EVAL", "redis.call('SREM', KEYS[1], 77) redis.call('SADD', KEYS[1], -77)", 1),
         "zset:small": ("ZADD", 1, "x"),
