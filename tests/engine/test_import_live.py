@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import random
 import shlex
+import subprocess
+import time
 from contextlib import ExitStack
 
 import pytest
 import redis
 from tests.kit.backups import PASSWORD
 from tests.kit.certificates import Authority
-from tests.kit.clusters import fail_over, lab
+from tests.kit.clusters import client, fail_over, lab
 from tests.kit.hints import advised
 from tests.kit.importing import LIBRARY, contents, fill, old_server, raw
 from tests.kit.live_imports import CUT_OVER, Writer, deployment, lasting, port_of, sentinel_of, url_of
@@ -58,11 +60,14 @@ def arrives(into, key: str, value: bytes | None, database: int = 0) -> None:
     wait_for(lambda: into.primaries(database)[0].execute_command("GET", key) == value, f"{key} in the target")
 
 
-def assert_moved(writer, sources, into) -> None:
+def assert_moved(writer, sources, into, *, entries_read: bool = True) -> None:
     assert writer.was_fenced(), writer.refusal
-    found = lasting(into.primaries())
+    found, wanted = lasting(into.primaries()), lasting(sources)
     writer.assert_kept(found)
-    assert found == lasting(sources)
+    for kind, _, value in () if entries_read else (*found.values(), *wanted.values()):
+        if kind == b"stream":
+            value[2][:] = [(*group[:2], *group[3:]) for group in value[2]]
+    assert found == wanted
     assert not into.is_marked()
 
 
@@ -122,7 +127,53 @@ def test_each_release_moves_into_a_single_server(tmp_path, into, binary) -> None
         program = ("--server", binary) if "redis-8" in str(binary) else ()
         writer.goes_on()
         into.imports(url_of(source), *program, *CUT_OVER).ends()
+        is_7_0 = b"redis_version:7.0" in source.execute_command("INFO")  # it does not replicate that counter
+        assert_moved(writer, [source], into, entries_read=not is_7_0)
+
+
+@long
+def test_redis_6_that_runs_scripts_needs_another_consent(tmp_path, into) -> None:
+    with old_server(tmp_path / "old", release_or_skip("redis", "6.2")) as source:
+        source.execute_command("EVAL", "redis.call('SET', 'a', 1)", 0)
+        consent = advised("hazard-not-allowed", into.imports(url_of(source), *CUT_OVER).ends(4), "--allow")
+        assert consent == "--allow discards-writes"
+        assert takes_writes(source)
+        into.imports(url_of(source), *CUT_OVER, *consent.split()).ends()
+        assert into.primaries()[0].execute_command("GET", "a") == b"1"
+        assert not takes_writes(source)
+        into.imports(url_of(source), "--lift-fence").ends()
+        assert takes_writes(source)
+
+
+@long
+def test_the_target_fails_over_during_the_import(tmp_path, source) -> None:
+    with deployment(tmp_path / "new", 3, 1) as into, Writer([source]) as writer:
+        follower = into.imports(url_of(source))
+        follower.says(FOLLOWS)
+        primaries = [*map(port_of, into.primaries())]
+        fail_over(client(next(port for port in into.ports if port not in primaries), PASSWORD))
+        follower.says(FOLLOWS, 2)
+        writer.goes_on()
+        into.imports(url_of(source), *CUT_OVER).ends()
         assert_moved(writer, [source], into)
+
+
+@long
+def test_a_large_key_and_many_small_ones_that_keep_changing_arrive(source, into) -> None:
+    source.execute_command("SET", "large", random.Random(1).randbytes(20_000_000))
+    keys = "for n = 1, 50 do redis.call('INCR', 'counter:' .. (ARGV[1] * 50 + n) % 40000) end"
+    script = f"{keys} return redis.call('APPEND', 'large', ARGV[1])"
+    command, rounds = into.imports(url_of(source), *CUT_OVER), 0
+    with pytest.raises(redis.ResponseError, match="NOREPLICAS"):  # noqa: PT012
+        while command.process.poll() is None:
+            source.execute_command("EVAL", script, 0, rounds)
+            rounds += 1
+            time.sleep(0.02)
+        source.execute_command("EVAL", script, 0, rounds)
+    print(command.ends())
+    found = contents(into.primaries())
+    assert sum(int(value[2]) for key, value in found.items() if key.startswith(b"counter:")) == 50 * rounds
+    assert found == contents([source])
 
 
 def test_a_killed_import_continues_and_a_flush_stops_it(source, into) -> None:
@@ -237,8 +288,8 @@ def test_a_broken_link_continues_and_a_source_that_comes_back_empty_deletes_noth
 @pytest.mark.parametrize(
     "write",
     [
-        "SET key:7 other",
-        *(pytest.param(write, marks=long) for write in ("SET new key", "SET new key EX 9999", "DEL key:7")),
+        "SET new key",
+        *(pytest.param(write, marks=long) for write in ("SET key:7 other", "SET new key EX 9999", "DEL key:7")),
     ],
 )
 def test_a_write_to_the_target_fails_the_proof_and_the_source_takes_writes(source, into, write) -> None:
@@ -248,6 +299,8 @@ def test_a_write_to_the_target_fails_the_proof_and_the_source_takes_writes(sourc
     printed = into.imports(url_of(source), *CUT_OVER).ends(5)
     assert f"[import-differs] the target differs from the source: '{write.split()[1]}'" in printed
     follower.ends(5)
+    was_fenced = b"cmdstat_config|set" in source.execute_command("INFO", "commandstats")
+    assert was_fenced == (write == "SET new key")  # only the count under the fence finds a new key without a TTL
     assert takes_writes(source)
     assert into.is_marked()
 
@@ -350,7 +403,8 @@ def test_a_run_that_is_killed_after_its_proof_never_copies_over_new_writes(tmp_p
             cluster.set("key:1", "new")
             again = into.imports(url_of(source), *CUT_OVER)
             again.process.wait(240)
-            assert cluster.get("key:1") == b"new", again.output
+            assert cluster.get("key:1") == b"new"
+        assert "no key is copied again" in again.output or "overwrites-keys" in again.output  # the mark may be gone
 
 
 @long
@@ -364,3 +418,23 @@ def test_the_fence_is_lifted_without_the_target_and_restores_odd_settings(tmp_pa
     assert not takes_writes(source)
     into.imports(url_of(source), "--lift-fence").ends()
     assert settings(source) == before
+
+
+@long
+def test_a_fence_that_a_server_has_stored_is_lifted_in_its_file_too(tmp_path, into) -> None:
+    with block(1) as (port,):
+        (file := tmp_path / "old.conf").write_text(
+            f'port {port}\nbind 127.0.0.1\nsave ""\nrepl-diskless-sync-delay 0\n'
+        )
+        with subprocess.Popen([bundled_binary(), file], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
+            try:
+                assert any("Ready to accept" in line for line in server.stdout)
+                source = raw("127.0.0.1", port)
+                into.imports(url_of(source), *CUT_OVER).ends()
+                assert "min-replicas" not in file.read_text()
+                source.execute_command("CONFIG", "REWRITE")  # as Sentinels do in a failover
+                assert "min-replicas-to-write 1000000" in file.read_text()
+                into.imports(url_of(source), "--lift-fence").ends()
+                assert "1000000" not in file.read_text()
+            finally:
+                server.kill()

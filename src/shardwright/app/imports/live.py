@@ -58,8 +58,7 @@ def import_live(session: Session) -> None:
     with open_source(request) as source:
         url = source.access.url
         if request.cut_over:
-            text = f"{url} will refuse all writes, until you lift the fence"
-            if refusal := missing_consent([Hazard(FENCES, str(url), text)], request.allow, "the cut-over"):
+            if refusal := missing_consent([*_fence_hazards(source)], request.allow, "the cut-over"):
                 raise refusal
             if not request.dry and hand_over(session, url.place):
                 return
@@ -67,6 +66,17 @@ def import_live(session: Session) -> None:
         with open_target(session) as target:
             require_other_servers(shards, target)
             _LiveImport(session, source, target).run(shards)
+
+
+def _fence_hazards(source: SourceShards) -> Iterator[Hazard]:
+    url = str(source.access.url)
+    yield Hazard(FENCES, url, f"{url} will refuse all writes, until you lift the fence")
+    if leaking := Fence(source.access).leaking(shard.primary for shard in source.listed()):
+        text = (
+            f"{leaking[0]} runs scripts, and before Redis 7.0 these write despite the fence. Such writes would be lost: "
+            "stop the clients that send them first"
+        )
+        yield Hazard("discards-writes", url, text)
 
 
 class _LiveImport:

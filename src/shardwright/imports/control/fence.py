@@ -6,6 +6,7 @@ is part of the new one. So any machine can lift the fence, without a file or the
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from shardwright.errors import ApplyError, ObservationError
@@ -20,6 +21,7 @@ REPLICAS, LAG = "min-replicas-to-write", "min-replicas-max-lag"
 FENCED = 1_000_000
 """Added to `REPLICAS`. Twice, if `LAG` was 0, which turns that setting off and so had to change, too."""
 _READ: Command = ("CONFIG", "GET", "min-replicas-*")
+_BEFORE_7 = re.compile(r"[0-6]\.")
 _Settings = Mapping[str, str]
 
 
@@ -42,6 +44,13 @@ class Fence:
     def require_possible(self, primaries: Iterable[Seat]) -> None:
         """Raise ``source-not-fenced`` unless these servers show their settings."""
         _require_none(self._read(primaries)[1])
+
+    def leaking(self, primaries: Iterable[Seat]) -> list[Seat]:
+        """Return those that have run scripts, and are older than Redis 7.0. Their scripts write despite the fence."""
+        answers, _ = self._ask(dict.fromkeys(primaries, (("INFO", "server"), ("INFO", "commandstats"))))
+        infos = {seat: info_of(server) | info_of(commands) for seat, (server, commands) in answers.items()}
+        old = [seat for seat, info in infos.items() if _BEFORE_7.match(info.get("redis_version", ""))]
+        return [seat for seat in old if infos[seat].keys() & {"cmdstat_eval", "cmdstat_evalsha"}]
 
     def replicas_of(self, shards: Sequence[SourceShard | Listed]) -> tuple[list[Seat], dict[Seat, str]]:
         """Return the replicas that prove to be ones, and for each other why not.

@@ -14,7 +14,7 @@ from shardwright.errors import ApplyError, ObservationError
 from shardwright.imports.control.changed_keys import ChangedKeys
 from shardwright.imports.control.compare import SCANNED, Comparison, differing_functions, extra_keys
 from shardwright.imports.control.copy_keys import copy_functions
-from shardwright.imports.control.follower import Follower, differs
+from shardwright.imports.control.follower import LOOKS, Follower, differs
 from shardwright.imports.control.relay import Relay
 from shardwright.imports.control.source_shards import SourceShard, SourceShards, source_changed
 from shardwright.imports.control.target import Target
@@ -107,24 +107,27 @@ class LiveCopy:
         if self._clock.now() - self._looked >= LOOK_SECONDS:
             self._tell(self._lag())
 
-    def catch_up(self, *, hurry: bool) -> float:
-        """Copy what the source has written so far; with `hurry`, large keys, too. Return the seconds that it took."""
+    def catch_up(self) -> float:
+        """Copy what the source has written so far, and large keys last. Return the seconds that it took."""
         began, offsets = self._clock.now(), self._source_offsets()
         while True:
-            more = self._step(hurry=hurry)
+            more = self._step()
             if not self._behind(offsets):
-                return self._clock.now() - began
+                break
             if self._clock.now() - self._looked >= LOOK_SECONDS:
                 self._tell(self._lag())
             if not more:
                 self._clock.sleep(0.002)
+        if any(follower.waiting for follower in self._followers):
+            self._step(hurry=True)
+        return self._clock.now() - began
 
     def compare_all(self, on_progress: Callable[[int], object]) -> None:
         """Compare all keys while following. From now on, each key that changes is compared again."""
-        self.catch_up(hurry=True)
+        self.catch_up()
         for follower in self._followers:
             follower.compares = True
-        done = 0
+        done = self.opaque = 0
         for follower, source in zip(self._followers, self._sources, strict=True):
             comparison = Comparison(source, self._target)
             for database in source.load().databases:
@@ -136,6 +139,9 @@ class LiveCopy:
             self.opaque += comparison.opaque
         if any(load.expiring for load in self._target.loads().values()):  # other keys are counted under the fence
             self._suspect_extra_keys()
+        for _ in range(LOOKS):  # a real difference must not cost a pause of writes
+            if any(follower.has_suspicions for follower in self._followers):
+                self.catch_up()
 
     def await_quick_moment(self) -> float:
         """Catch up until that is quick, or gets no quicker. Return what the last catch-up took.
@@ -144,7 +150,7 @@ class LiveCopy:
             ApplyError: ``import-behind``.
         """
         shortest, end = float("inf"), 0.0
-        while (seconds := self.catch_up(hurry=True)) > QUICK_SECONDS:
+        while (seconds := self.catch_up()) > QUICK_SECONDS:
             if seconds < 0.8 * shortest:
                 shortest, end = seconds, self._clock.now() + PATIENCE_SECONDS
             elif self._clock.now() > end:
@@ -163,7 +169,7 @@ class LiveCopy:
             ApplyError: ``import-differs``; ``source-not-fenced``: a write has passed the fence.
         """
         self._is_fenced = True
-        self.catch_up(hurry=True)
+        self.catch_up()
         for follower in self._followers:
             follower.changes.last_write = b""
         self._resolve()
@@ -172,6 +178,7 @@ class LiveCopy:
             self.compare_all(lambda _: None)
             self._suspect_extra_keys()
             self._resolve()
+            self._require_whole_relays()
         if texts := [*differing_functions(self.functions, self._target)]:
             raise differs(texts)
         self.look()
@@ -199,7 +206,7 @@ class LiveCopy:
         """Under the fence: go on until no key waits, and no difference is open."""
         end = self._clock.now() + STALL_SECONDS
         while True:
-            self.catch_up(hurry=True)
+            self.catch_up()
             for follower in self._followers:
                 if command := follower.changes.last_write.upper().decode("ascii", "replace"):
                     text = f"{follower.relay.shard.primary} has run {command} despite the fence"
@@ -237,26 +244,41 @@ class LiveCopy:
             self._step()
 
     def _has_equal_counts(self) -> bool:
-        """Only keys without a TTL count: each server removes the others in its own time."""
+        """Asks the source itself. Only keys without a TTL count: each server removes the others in its own time."""
         end = self._clock.now() + COUNT_SECONDS
-        while _lasting(source.load() for source in self._sources) != _lasting(self._target.loads().values()):
+        while self._source_count() != _lasting(self._target.loads().values()):
             if self._clock.now() > end:
                 return False
             self._clock.sleep(0.02)
-            self.catch_up(hurry=True)
+            self.catch_up()
         return True
 
-    def _source_offsets(self) -> list[int]:
+    def _require_whole_relays(self) -> None:
+        """The target is equal to the relays. Raise unless these have as many keys as their primaries."""
+        end = self._clock.now() + 10 * COUNT_SECONDS
+        while (wanted := self._source_count()) != (found := _lasting(source.load() for source in self._sources)):
+            if self._clock.now() > end:
+                raise differs([f"the source has {count(wanted, 'key')} without a TTL, and its relays have {found:,}"])
+            self._clock.sleep(0.02)
+            self.catch_up()
+
+    def _source_count(self) -> int:
+        return _lasting(map(ServerLoad.of, self._source_infos("keyspace")))
+
+    def _source_infos(self, section: str) -> list[dict[str, str]]:
         primaries = [follower.relay.shard.primary for follower in self._followers]
         try:
-            infos = self._shards.read_infos(primaries, "replication")
+            return [*self._shards.read_infos(primaries, section).values()]
         except ObservationError:
             self.look()
-            infos = self._shards.read_infos(primaries, "replication")
-        for follower, info in zip(self._followers, infos.values(), strict=True):
+            return [*self._shards.read_infos(primaries, section).values()]
+
+    def _source_offsets(self) -> list[int]:
+        infos = self._source_infos("replication")
+        for follower, info in zip(self._followers, infos, strict=True):
             if info.get("master_replid") != follower.changes.history or info.get("role") != "master":
                 raise source_changed(f"{follower.relay.shard.primary} has restarted, or has had a failover")
-        return [number(info, "master_repl_offset") for info in infos.values()]
+        return [number(info, "master_repl_offset") for info in infos]
 
     def _behind(self, offsets: Sequence[int]) -> int:
         """Bytes of the streams up to `offsets` that were not read. Raises if a relay is stuck."""
