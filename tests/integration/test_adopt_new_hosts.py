@@ -82,5 +82,4 @@ def test_new_hosts_without_the_module_are_reported(lab: Lab, tmp_path: Path) -> 
 
     file.write_text(re.sub(r"modules:.*\n.*\n", "", text))
     done = made.shardwright(*deploy, timeout=600)
-    Path("/dev/shm/adopt/out").write_text(done.out + done.err)
-    assert done.code == 0
+    assert (done.code, "no matching module type" in done.err) == (5, True), done

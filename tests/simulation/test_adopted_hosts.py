@@ -7,8 +7,11 @@ from tests.kit.accounting import FakeClient
 from tests.kit.simulations import deploy, servers_for
 
 from shardwright.app.environment import topology_of
+from shardwright.model.plan import Phase, Replicate, Until
 from shardwright.model.progress import ProgressEvent
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.wait import PhaseWait
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
@@ -57,3 +60,17 @@ def test_no_replica_may_move_by_itself_while_a_host_is_replaced(product: str) ->
         cluster.kill(cluster[seat])
     assert {key: FakeClient(cluster).get(key) for key in keys} == keys
     assert sum(cluster[seat].myself.replica for seat in new.nodes) == 3
+
+
+def test_a_replica_that_dies_of_its_copy_ends_a_long_wait() -> None:
+    """As one does that lacks a module. The clock is virtual."""
+    wanted = with_hosts("redis", 3)
+    cluster = servers_for(wanted, gossip="instant")
+    deploy(wanted, cluster)
+    primary, replica = wanted.shards[0].members
+    context = RunContext(cluster.transport(), cluster.clock, cluster.prober())
+    before, started = read_state(wanted, context.transport), cluster.clock.now()
+    cluster.kill(cluster[replica])
+    phase = Phase("replicate", (Replicate(replica, primary, cluster[primary].id),), Until.WHOLE, 900.0)
+    assert replica in PhaseWait(wanted, context).wait(phase, before, lambda: False).unmet
+    assert cluster.clock.now() - started < 150

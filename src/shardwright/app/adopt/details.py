@@ -29,8 +29,8 @@ _QUESTIONS: tuple[Command, ...] = (
     ("ACL", "CAT", "slow"),
 )
 """Every command is fast or slow. ACL CAT lists them by their original names, even if they are renamed or disabled."""
-_LOCAL_ADDRESS = re.compile(r"(?m)^id=\d+ addr=\S+ laddr=\[?([^/\s]\S*?)\]?:[1-9]\d* ")
-"""The address that a client has connected to. Clients of a Unix socket have a path there, or port 0."""
+_LOCAL_ADDRESS = re.compile(r"(?m)^id=\d+ addr=\S+ laddr=\[?([^/\s]\S*?)\]?:([1-9]\d*) ")
+"""The address and port that a client has connected to. Clients of a Unix socket have a path there, or port 0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,15 +116,17 @@ def _refusal(seat: Seat, command: Command, reply: ReplyError) -> PlanError:
 def _details(replies: Sequence[Reply], commands: Sequence[str], known: Reply) -> ServerDetails:
     info, own_client, clients = map(text_of, replies[2:5])
     login = re.search(r" user=(\S+)", own_client)
+    config = parse_settings(replies[1])
+    ports = (config.get("port"), config.get("tls-port"))  # a replica lists its link to the primary, too
     return ServerDetails(
         users=_users(replies[0]),
-        config=parse_settings(replies[1]),
+        config=config,
         missing=frozenset(name for name, row in zip(commands, _items(known), strict=True) if row is None),
         modules=frozenset(map(printable, re.findall(r"(?m)^module:name=([^,]+)", info))),
         config_file=parse_fields(info).get("config_file", ""),
         login=login[1] if login else "",
-        own_address="".join(_LOCAL_ADDRESS.findall(own_client)),
-        used_addresses=frozenset(_LOCAL_ADDRESS.findall(clients)),
+        own_address="".join(address for address, _ in _LOCAL_ADDRESS.findall(own_client)),
+        used_addresses=frozenset(address for address, port in _LOCAL_ADDRESS.findall(clients) if port in ports),
     )
 
 

@@ -133,8 +133,10 @@ class PhaseRunner:
                 later[:] = [refusal.step for refusal in sending.send(later) if may_retry(refusal)]
             return bool(later)
 
+        started = context.clock.now()
         waited = PhaseWait(self.topology, context).wait(phase, before, retry)
         if waited.unmet:
+            phase = replace(phase, limit=min(phase.limit, context.clock.now() - started))  # a dead server ends it early
             self._tell(phase, Moment.FAILED, f"not done after {phase.limit:.0f} s")
             error = unmet_error(
                 phase,
@@ -146,7 +148,7 @@ class PhaseRunner:
                 context.supervisor,
             )
             if context.supervisor is not None:
-                error = restart_error(phase, waited.unmet, error, context.supervisor)
+                error = restart_error(phase, waited.unmet, error, context.transport, context.supervisor)
             raise error
         self._drop_old_aofs(phase, [step.node for step in phase.steps if isinstance(step, Reset)])
         self._tell(phase, Moment.FINISHED)

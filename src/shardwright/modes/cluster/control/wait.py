@@ -45,6 +45,7 @@ from shardwright.modes.cluster.plan.open_slots import misses_owner
 from shardwright.modes.cluster.replication_histories import awaits_other_history, would_resync_partially
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.stopped_servers import Downtime
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.ports import Answer, Command
@@ -96,6 +97,8 @@ class PhaseWait:
         joining = JoinWait(self._topology, phase, before, self._transport, self._clock)
         returning = RestartWait(self._topology, phase, before)
         trial = SettingsTrial(phase, before.views, self._clock)
+        downtime = Downtime(self._transport, self._clock)
+        copies = phase.until in (Until.REPLICATING, Until.WHOLE)
         try:
             while True:
                 pending = retry()
@@ -103,7 +106,7 @@ class PhaseWait:
                 if not unmet and not pending:
                     return WaitResult(state, {})
                 waited = self._clock.now() - started
-                if waited > phase.limit:
+                if waited > phase.limit or (copies and downtime.is_too_long(unmet)):
                     return WaitResult(state, unmet or dict.fromkeys(self._seats[:1], "a step could not be sent"))
                 self._tell(phase, unmet)
                 self._clock.sleep(min(max(SHORTEST, REST * len(unmet), waited / 20), LONGEST))

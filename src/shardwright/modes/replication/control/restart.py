@@ -8,8 +8,9 @@ from shardwright.errors import ApplyError
 from shardwright.model.plan import Phase, Restart, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.control.stopped_servers import with_last_words
 from shardwright.modes.replication.control.takeover import take_over
-from shardwright.ports import Supervisor
+from shardwright.ports import Supervisor, Transport
 from shardwright.server.replies import printable
 
 
@@ -36,16 +37,18 @@ def restart(steps: Sequence[Restart], supervisor: Supervisor, context: WaitConte
     )
 
 
-def restart_error(phase: Phase, unmet: Mapping[Seat, str], error: ApplyError, supervisor: Supervisor) -> ApplyError:
+def restart_error(
+    phase: Phase, unmet: Mapping[Seat, str], error: ApplyError, transport: Transport, supervisor: Supervisor
+) -> ApplyError:
     """Add the last log lines of the servers that are missing to `error`, which ended the wait for `phase`.
 
-    These are servers that were restarted, or that were the first to get new settings.
+    These are servers that were restarted, that were the first to get new settings, or else that have stopped.
     """
     tried = phase.until is Until.TESTED
     away = {step.node: None for step in phase.steps if step.node in unmet and (tried or isinstance(step, Restart))}
     said = {seat: printable(words, 400) for seat in away if (words := supervisor.last_words(seat))}
     if not said:
-        return error
+        return with_last_words(error, unmet, transport, supervisor)
     lines = "\n".join(f"- {seat}: {words}" for seat, words in said.items())
     what = "failed with the new settings" if tried else "[start-failed] did not come back after the restart"
     return ApplyError(

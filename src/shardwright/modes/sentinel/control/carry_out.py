@@ -21,6 +21,7 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
 from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
+from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
 from shardwright.modes.sentinel.control.check_nat import require_routes
@@ -36,8 +37,6 @@ from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.server.error_replies import RefusalReason, reason_of
 
 _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
-DOWN_LIMIT = 90.0
-"""Seconds for which a process may be down while replicas copy the primary. The copy itself may take much longer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +168,8 @@ class PhaseRunner:
         if found := disk_cause(state.servers, supervisor):
             code, cause, hint = found
             error = ApplyError(code, f"{text}\nlikely cause: {cause}", hint=hint)
-        return error if supervisor is None else restart_error(phase, lacking, error, supervisor)
+        missing = {seat: silence.detail for seat, silence in state.silences.items()} | {**lacking}
+        return error if supervisor is None else restart_error(phase, missing, error, self.context.transport, supervisor)
 
     def _tell(self, phase: Phase, moment: Moment, detail: str = "") -> None:
         self.context.progress(ProgressEvent(moment, phase.name, detail))
