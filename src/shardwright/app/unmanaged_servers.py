@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.app.session import Session
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wire import Silence
 from shardwright.model.wording import listed
@@ -34,5 +35,5 @@ def unmanaged_findings(session: Session, transport: Transport) -> Iterator[Findi
             else "nothing checks the data directory before a start, and a restart brings the old configuration back"
         )
         text = f"shardwright does not manage {listed(unmanaged)}, so there is no guard: {harm}"
-        hint = "to take the servers over, see  shardwright explain adopt"
+        hint = f"to take the servers over, one at a time: shardwright deploy {ENVIRONMENT} --allow take-over"
         yield Finding("server-unguarded", Severity.WARNING, spec.name, text, hint)

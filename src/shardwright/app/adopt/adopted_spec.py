@@ -229,5 +229,5 @@ def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Fin
         spec.name,
         "plan, apply, verify and drift now work on these servers. shardwright does not manage their files and "
         "services yet, so no guard keeps a crashed primary from erasing newer writes on its replicas",
-        "to hand the hosts over, see  shardwright explain adopt",
+        f"to hand the hosts over, one server at a time: shardwright deploy {ENVIRONMENT} --allow take-over",
     )
