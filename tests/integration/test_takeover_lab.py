@@ -308,7 +308,8 @@ def test_a_server_without_a_service_and_one_that_cron_has_started(lab: Lab, tmp_
     wait_for(lambda: not old.answers())
     old.host.ssh(f"sudo -u redis {start}")
     wait_for(old.answers)
-    assert (done := made.shardwright(*ALONE)).code == 0, done
+    allow = json.dumps({"shardwright_allow": ALONE[-1].split(",")})
+    assert (done := made.play("--skip-tags", "storage", "-e", allow)).code == 0, done  # the roles host and cluster
     assert (is_ours(old), has_keys(old)) == (True, True)
 
 

@@ -90,10 +90,10 @@ def test_an_interrupted_takeover_is_finished_and_nothing_starts_empty(blueprint,
     assert ("finish the takeover of h1:6379" in texts, "start h1:6379" in texts) == (True, False)
 
 
-def test_a_takeover_closes_no_port(blueprint, old) -> None:
+def test_a_takeover_does_not_switch_tls(blueprint, old) -> None:
     (server,) = old_servers(blueprint, old)
-    with pytest.raises(PlanError, match=r"tls-port 6380, and .* wants 6379 and 0"):
-        takeover_change(blueprint, server, OldFiles("", ports=(6379, 6380)))
+    with pytest.raises(PlanError, match=r"tls-port 6379, and .* wants 6379 and 0"):
+        takeover_change(blueprint, server, OldFiles("", ports=(0, 6379)))
 
 
 def test_an_old_server_that_is_left_fails_the_deploy(blueprint, old, running) -> None:

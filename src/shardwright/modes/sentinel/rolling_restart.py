@@ -50,8 +50,7 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     leading = primary
     if keeps_its_role(topology, state, primary):
         phases.append(_restart(topology, primary, state))
-        text = f"no Sentinel watches {primary}, so it stays the primary: it serves no client during its takeover"
-        return tuple(phases), (Hazard("restarts-without-replica", primary.name, text),)
+        return tuple(phases), tuple(_unwatched_hazards(primary, state))
     if primary in todo:
         leading = next_primary(topology, state, primary)
         phases += switchover_phases(topology, state, primary, leading)
@@ -70,6 +69,15 @@ def keeps_its_role(topology: Topology, state: State, primary: Seat) -> bool:
     is_old = primary in state.unmanaged and primary in state.outdated
     stays = not primary.leaving and topology.asked_primary in (None, primary)
     return is_old and stays and not state.watches
+
+
+def _unwatched_hazards(primary: Seat, state: State) -> Iterator[Hazard]:
+    text = f"no Sentinel watches {primary}, so it stays the primary: it serves no client during its takeover"
+    yield Hazard("restarts-without-replica", primary.name, text)
+    view = state.servers[primary]
+    if view.keys and not view.aof_enabled and not view.settings.get("save", "unknown"):
+        text = f"{primary} keeps nothing on disk: its takeover deletes {count(view.keys, 'key')}, also on its replicas"
+        yield Hazard("restart-loses-keys", primary.name, text)
 
 
 def _restart(topology: Topology, seat: Seat, state: State) -> Phase:

@@ -22,7 +22,6 @@ REWRITE_LIMIT = 900.0
 _NAMES = ("dir", "dbfilename", "appenddirname", "appendfilename", "cluster-config-file")
 _SETTINGS = (*_NAMES, "save", "appendonly", "cluster-enabled", "port", "tls-port", "shutdown-on-sigterm")
 _DISK = ("rdb_last_bgsave_status", "aof_last_write_status", "aof_last_bgrewrite_status")
-_SCRIPTS = ("notification-script", "client-reconfig-script")
 
 
 class _Unfit(Exception):
@@ -34,7 +33,7 @@ def take_over(seat: Seat, context: WaitContext, supervisor: Supervisor) -> str:
     try:
         info = _await_rewrite(seat, context)
         is_sentinel = "sentinel_masters" in info
-        files = _sentinel_files(seat, info, context) if is_sentinel else _server_files(seat, info, context)
+        files = OldFiles(info.get("config_file", "")) if is_sentinel else _server_files(seat, info, context)
     except (Unreadable, _Unfit) as error:
         return f"it was left running: {error}"
     return supervisor.take_over(seat, files)
@@ -73,14 +72,6 @@ def _server_files(seat: Seat, info: Mapping[str, str], context: WaitContext) -> 
         ports=(number(settings, "port"), number(settings, "tls-port")),
         memory=number(info, "used_memory"),
     )
-
-
-def _sentinel_files(seat: Seat, info: Mapping[str, str], context: WaitContext) -> OldFiles:
-    watched = _ask(seat, ("SENTINEL", "MASTERS"), context)
-    for options in map(parse_settings, watched if isinstance(watched, list) else ()):
-        if scripts := [f"{name} {options[name]}" for name in _SCRIPTS if name in options]:
-            raise _Unfit(f"our Sentinels run no scripts; if you can do without it, remove its {scripts[0]}")
-    return OldFiles(config=info.get("config_file", ""))
 
 
 def _ask(seat: Seat, command: Command, context: WaitContext) -> Reply:

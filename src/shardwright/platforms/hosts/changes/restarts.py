@@ -92,12 +92,13 @@ def takeover_change(blueprint: Blueprint, old: OldServer, files: OldFiles) -> Ch
     """The change that replaces an old server by our service.
 
     Raises:
-        PlanError: ``takeover-unsupported``: its clients would lose a port, or find another protocol there.
+        PlanError: ``takeover-unsupported``: its clients would find another protocol at their port.
     """
     instance = old.instance
     values = values_of(next(file.content for file in blueprint.files if file.path == instance.config))
     wanted = int(values.get("port", "0")), int(values.get("tls-port", "0"))
-    if instance in blueprint.servers and files.ports != wanted:
+    differs = any(port not in (0, old_port) for port, old_port in zip(wanted, files.ports, strict=True))
+    if instance in blueprint.servers and differs:
         text = "it has port {} and tls-port {}, and cluster.yml wants {} and {}".format(*files.ports, *wanted)
         raise PlanError("takeover-unsupported", text, hint="take it over with the ports that it has; change tls later")
     return Change(Stage.SERVICES, f"take over {instance.name}", TakeOver(instance, facts(old, files)))
