@@ -32,6 +32,14 @@ def is_ours(old: Old) -> bool:
     return old.runs_under().startswith("shardwright-trial")
 
 
+def has_moved(old: Old) -> bool:
+    """Like `is_ours`, but quick, and false while the server is down."""
+    try:
+        return "shardwright" in old.client.config_get("dir")["dir"]
+    except redis.RedisError:
+        return False
+
+
 def assert_taken_over(olds: list[Old]) -> None:
     assert [old for old in olds if not is_ours(old)] == []
     assert {old.unit_state() for old in olds if old.unit} <= {("inactive", "disabled")}
@@ -81,15 +89,14 @@ def test_a_cluster_of_debians_packages_is_taken_over_under_a_writer_and_given_ba
     assert all(f"take over h1:{old.port}: it runs under {old.unit}" in words(preview) for old in olds[::3]), preview
     assert "allow=take-over" in words(preview), preview
 
-    with writing(6379, PASSWORD, host=first.host.address) as told:
+    with writing(6379, PASSWORD, host=first.host.address, pause=0.01) as told:
         run = made.start("cluster", "--data", "allow=take-over")
         try:
-            wait_for(
-                lambda: run.poll() is not None or any(o.unit_state()[0] != "active" for o in olds[3:]), limit=LIMIT
-            )
+            wait_for(lambda: run.poll() is not None or any(map(has_moved, olds)), limit=LIMIT)
             assert run.poll() is None, run.communicate()
         finally:
             made.end_runs()
+        assert not all(map(has_moved, olds))
         done = made.shardwright("deploy", ".", "--allow", "take-over", timeout=600)
     assert done.proved, done
     assert (told.failed, told.misread) == ([], [])
@@ -114,7 +121,7 @@ def test_ansible_takes_over_a_cluster_with_snapshots_and_all_of_it_goes_back(lab
     assert (refused.code != 0, "take-over" in words(refused)) == (True, True), refused
     assert first.host.exec(["test", "-e", "/etc/shardwright"], check=False).returncode
 
-    with writing(6379, PASSWORD, host=first.host.address) as told:
+    with writing(6379, PASSWORD, host=first.host.address, pause=0.01) as told:
         done = made.play("-e", json.dumps({"shardwright_allow": ["take-over"]}), timeout=800)
         assert done.code == 0, done
         assert_taken_over(olds)

@@ -57,14 +57,17 @@ def writing(
     host: str = "127.0.0.1",
     ca: Path | None = None,
     name: str = "",
+    *,
+    pause: float = 0.0,
 ) -> Iterator[Told]:
     """Write until the context ends.
 
     Only then are the results complete. With `name`, the ports are those of Sentinels; but see `SINGLE`.
+    `pause` is the seconds between two writes to a cluster; without it, the writer takes a whole processor.
     """
     told = Told()
     ports = ",".join(map(str, [port] if isinstance(port, int) else port))
-    command = [sys.executable, "-m", "tests.kit.writer", ports, host, str(ca or ""), name]
+    command = [sys.executable, "-m", "tests.kit.writer", ports, host, str(ca or ""), name, str(pause)]
     env = {**os.environ, PASSWORD: password or ""}  # not an argument, because other tests search those for passwords
     with subprocess.Popen(
         command, cwd=ROOT, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -92,7 +95,7 @@ def client_of(ports: str, password: str | None, host: str, ca: str, name: str) -
     return sentinels.master_for(name, decode_responses=True)
 
 
-def main(ports: str, password: str, host: str, ca: str = "", name: str = "") -> None:
+def main(ports: str, password: str, host: str, ca: str = "", name: str = "", pause: str = "0") -> None:
     client = client_of(ports, password or None, host, ca, name)
     told, last = Told(), time.monotonic()
     number = 0
@@ -109,7 +112,7 @@ def main(ports: str, password: str, host: str, ca: str = "", name: str = "") -> 
         except Exception as error:  # redis-py itself fails at an ASK to a node that it does not know
             told.failed.append(f"{key}: {error!r}")
         number += 1
-        time.sleep(0.005 if name else 0)
+        time.sleep(0.005 if name else float(pause))
     print(json.dumps(vars(told)))
 
 
