@@ -227,7 +227,7 @@ def access_findings(spec: ClusterSpec, unlike: Collection[Seat]) -> Iterator[Fin
         "adopt-hosts-not-managed",
         Severity.INFO,
         spec.name,
-        "plan, apply, verify and drift now work on these servers. shardwright does not manage their files and "
-        "services yet, so no guard keeps a crashed primary from erasing newer writes on its replicas",
+        "shardwright does not manage the files and services of these servers yet, so no guard checks their data when "
+        "they start",
         f"to hand the hosts over, one server at a time: shardwright deploy {ENVIRONMENT} --allow take-over",
     )

@@ -169,7 +169,9 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
         said.append("add zones to the hosts if they have some; then write  spread: zone")
     file, plan = adopted.files[0], adopted.plan
     if plan is None:
-        return [*said, "nothing was changed", f"next: shardwright deploy {file} --allow take-over --dry"]
+        has_failover = spec.sentinel is not None or (spec.mode.sharded and spec.replicas)
+        downtime = "" if has_failover else " --allow restarts-without-replica"
+        return [*said, "nothing was changed", f"next: shardwright deploy {file} --dry --allow take-over{downtime}"]
     if plan.empty:
         return [*said, "nothing was changed, and the first plan is empty", f"next: shardwright verify {file}"]
     return [

@@ -70,8 +70,8 @@ def _new_sentinels(spec: ClusterSpec) -> Iterator[Finding]:
             "adopt-adds-sentinels",
             Severity.WARNING,
             spec.name,
-            "no Sentinel watches these servers. The first deploy adds three; from then on, a failover or a rolling "
-            "restart can make another server the primary",
+            "no Sentinel watches these servers. The first deploy adds three, and plan, apply and verify fail until "
+            "then. Afterwards, a failover or a rolling restart can make another server the primary",
             "let your clients ask the Sentinels, or give them haproxy: shardwright explain sentinel",
         )
 

@@ -303,7 +303,7 @@ def _add(name: str, role: Role, access: Access, result: AdoptedUsers) -> None:
             raise PlanError("adopt-login", text, hint=f"put its password into {SECRETS}/{name}.password; adopt again")
     result.entries[name] = {"role": role.value, "password": result.saved(f"{name}.password", password)}
     if existing is None:
-        who = "shardwright" if role is Role.OPERATOR else "replicas"
-        text = f"cluster.yml adds the user {name}, with a new password: none of the known logins suits {who}"
-        hint = "the first apply or deploy creates it; a server that is not taken over yet forgets it at a restart"
+        task = "manage the servers" if role is Role.OPERATOR else "replicate"
+        text = f"cluster.yml adds the user {name} with a new password: no known login has all rights to {task}"
+        hint = "verify fails until apply or deploy has created it; a server forgets it at a restart until its takeover"
         result.notes.append(Finding("adopt-adds-user", Severity.WARNING, name, text, hint))

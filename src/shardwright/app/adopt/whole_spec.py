@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 
@@ -13,6 +13,7 @@ from shardwright.app.adopt.losses import other_addresses, reserved_settings, set
 from shardwright.app.adopt.modules import adopted_modules
 from shardwright.app.adopt.tls import AdoptedTls, TlsClient, adopted_tls, without_tls
 from shardwright.app.adopt.users import Access, AdoptedUsers, adopted_users
+from shardwright.model.auth_state import DEFAULT
 from shardwright.model.loss import Loss
 from shardwright.model.report import Finding
 from shardwright.model.secret import Secret
@@ -47,7 +48,7 @@ def on_hosts(found: Found, access: Access, client: TlsClient | None, drop: Colle
     details = found.details
     spec = _behind_nat(found.adoption.spec, details)
     tls = adopted_tls(spec, details, client) if client else AdoptedTls(spec, (*without_tls(details),))
-    whole = _whole(found, tls.spec, access, (*tls.notes, *other_addresses(details)), drop)
+    whole = _whole(found, tls.spec, _users(found, access), (*tls.notes, *other_addresses(details)), drop)
     return replace(
         whole,
         files={**whole.files, **{path: Secret(text) for path, text in tls.files.items()}},
@@ -58,14 +59,33 @@ def on_hosts(found: Found, access: Access, client: TlsClient | None, drop: Colle
 
 def in_pods(found: Found, access: Access, drop: Collection[str]) -> WholeSpec:
     """Like `on_hosts`, for a cluster whose data moves to new pods."""
-    return _whole(found, found.adoption.spec, access, without_tls(found.details), drop)
+    users = _users(found, access)
+    if users.open and users.entries and access.login is None:
+        users = AdoptedUsers(notes=[*_beside_open_default(users)], open=True)
+    return _whole(found, found.adoption.spec, users, without_tls(found.details), drop)
+
+
+def _users(found: Found, access: Access) -> AdoptedUsers:
+    spec = found.adoption.spec
+    product, with_sentinels = spec.engine.product.value, spec.mode is Mode.SENTINEL
+    return adopted_users(found.details, found.sentinel_users, access, product, with_sentinels=with_sentinels)
+
+
+def _beside_open_default(users: AdoptedUsers) -> Iterator[Loss]:
+    """Pods can have users and rules only if `default` has a password."""
+    yield from (note for note in users.notes if isinstance(note, Loss))
+    remedy = "give the user default a password; pods need one for that"
+    for name, entry in users.entries.items():
+        if name == DEFAULT:
+            yield Loss(f"user:{name}", "commands that are renamed, or denied to the user default", remedy)
+        elif "hashes" in entry:
+            yield Loss(f"user:{name}", f"the user {name}", remedy)
 
 
 def _whole(
-    found: Found, spec: ClusterSpec, access: Access, earlier: Iterable[Loss | Finding], drop: Collection[str]
+    found: Found, spec: ClusterSpec, users: AdoptedUsers, earlier: Iterable[Loss | Finding], drop: Collection[str]
 ) -> WholeSpec:
-    views, details, product = found.views, found.details, spec.engine.product.value
-    users = adopted_users(details, found.sentinel_users, access, product, with_sentinels=spec.mode is Mode.SENTINEL)
+    views, details = found.views, found.details
     modules = adopted_modules(views, details)
     notes = [
         *users.notes,
