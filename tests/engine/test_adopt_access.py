@@ -212,3 +212,30 @@ def test_a_cluster_with_tls(made: Configured, tmp_path: Path, plain: bool) -> No
         node.config_set("tls-cert-file", str(client[0]), "tls-key-file", str(client[1]))
     done = made.adopt(ports[0], *trust, "--cert", cert, "--key", key)
     assert (done.exit_code, "[adopt-tls] the certificate of 127.0.0.1" in done.output) == (4, True), done.output
+
+
+@pytest.mark.long
+@releases("valkey-9.1", "redis-7.0")
+def test_sentinels_without_the_users_of_their_servers(made: Configured) -> None:
+    ports, script = made.ports[:3], shutil.which("true")
+    users = (f"user admin on >{WORD} ~* &* +@all", "requirepass first-password-of-default")
+    for port in ports:
+        follows = [f"replicaof 127.0.0.1 {ports[0]}"] * (port != ports[0])
+        made.start(port, *users, "masterauth first-password-of-default", *follows)
+        with at(port, username="admin", password=WORD) as server:
+            server.execute_command("ACL SETUSER default >second")
+    for port in ports[1:]:
+        linked(at(port, username="admin", password=WORD))
+    watch = (f"sentinel monitor old 127.0.0.1 {ports[0]} 2", "sentinel auth-pass old second", "user own on >word +info")
+    for port in ports:
+        made.start(port + 20_000, *watch, f"sentinel notification-script old {script}", sentinel=True)
+    whole = {"slaves": 2, "sentinels": 3}.items()
+    wait_for(lambda: all(at(port + 20_000).info()["master0"].items() >= whole for port in ports), "all have met", 60)
+
+    adopt = (ports[0] + 20_000, *LOGIN, "--user", "admin")
+    options = advised("adopt-would-drop", made.adopt(*adopt, env=ENV).output, "--drop").split()
+    assert {*options[1::2]} == {"default-passwords", "user:own", "notification-script"}
+    done = made.adopt(*adopt, *options, env=ENV)
+    assert done.exit_code == 0, done.output
+    succeeds(made, "apply", "--allow", "disconnects-clients")
+    assert at(ports[1] + 20_000, password="first-password-of-default").sentinel_master("old")["port"] == ports[0]

@@ -9,7 +9,11 @@ import pytest
 from tests.unit.cluster.discovered import SIX, Member, defaults, discovered
 
 from shardwright.app.adopt.adopted_spec import adopted_spec, first_plan
+from shardwright.app.adopt.details import ServerDetails
+from shardwright.app.adopt.look import Found
 from shardwright.app.adopt.sentinels import sentinel_spec
+from shardwright.app.adopt.users import Access
+from shardwright.app.adopt.whole_spec import on_hosts
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.seat import Seat
@@ -17,6 +21,7 @@ from shardwright.model.secret import Secret
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import Observation
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State, Watch
+from shardwright.server.accounts import users_of
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec, Persistence
@@ -250,3 +255,17 @@ def test_a_sentinel_on_another_port_is_named() -> None:
     state = watched([(f"10.0.0.{n}", 6379) for n in (1, 2, 3)], [(f"10.0.0.{n}", 5000) for n in (1, 2, 3)])
     with pytest.raises(PlanError, match=r"10\.0\.0\.1:5000"):
         sentinel_spec("c", state, None)
+
+
+@pytest.mark.parametrize(("own", "announce"), [("172.16.0.{}", "10.0.0.1"), ("172.17.0.2", ""), ("10.0.0.{}", "")])
+def test_hosts_behind_nat_announce_the_address_that_was_dialled(own: str, announce: str) -> None:
+    seen = discovered(SIX)
+    users = users_of([b"user default on nopass ~* &* +@all"])
+    config = {"bind": "0.0.0.0", "protected-mode": "no", "cluster-enabled": "yes"}
+    details = {
+        seat: ServerDetails(users, config, login="default", own_address=own.format(n))
+        for n, seat in enumerate(seen.views, 1)
+    }
+    whole = on_hosts(Found(adopted_spec("c", seen), seen.views, details), Access(None, {}), None, ())
+    host = written(whole.adoption.spec).hosts[0]
+    assert (host.address, host.announce) == ("172.16.0.1" if announce else "10.0.0.1", announce)
