@@ -10,7 +10,7 @@ import pytest
 from tests.kit.configured import at, configured
 from tests.kit.environments import Environment
 
-pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
 
 def test_an_open_server_with_a_user_is_taken_over_and_its_data_goes_back(tmp_path: Path) -> None:
@@ -23,6 +23,12 @@ def test_an_open_server_with_a_user_is_taken_over_and_its_data_goes_back(tmp_pat
         text = re.sub(r"(?m)^paths:.*(\n +.*)*", f"paths: {{base: {tmp_path / 'base'}}}", text)
         made = Environment(servers.home, text)
         try:
+            at(port).save()
+            servers.processes[port].terminate()
+            servers.processes[port].wait(30)
+            refused = made.shardwright("deploy", ".", "--allow", "take-over,restarts-without-replica")
+            assert (refused.code, "adds-empty-server" in refused.err) == (4, True), refused
+            servers.start(port)
             done = made.shardwright("deploy", ".", "--allow", "take-over,restarts-without-replica")
             assert done.code == 0, done
             assert servers.processes[port].wait(30) == 0

@@ -11,6 +11,7 @@ from shardwright.errors import Problem, SpecError
 CONSENTS = frozenset(
     {
         "abandons-import",
+        "adds-empty-server",
         "adopts-mount",
         "adopts-volume",
         "changes-address",

@@ -16,7 +16,7 @@ from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.model import DataState, HostState, Origin, ProcessState, UnitState
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
-from shardwright.platforms.hosts.takeover.refusals import hazards, incomplete
+from shardwright.platforms.hosts.takeover.refusals import absent_hazards, hazards, incomplete
 
 PID = 400
 DEBIAN = Origin("redis-server.service", ("redis-server.service", "redis.service"), PID, parent="systemd")
@@ -49,6 +49,13 @@ def test_an_old_server_is_neither_masked_nor_joined_by_ours(environment, bluepri
     assert instances_with_data(blueprint, old) == blueprint.servers
     hazard, *_ = hazards(environment.spec, blueprint, old)
     assert (hazard.code, "no longer on 0.0.0.0" in hazard.message) == ("take-over", True)
+
+
+def test_an_old_server_that_is_down_is_not_replaced_by_an_empty_one(blueprint, bare, old, running) -> None:
+    assert {hazard.code for hazard in absent_hazards(blueprint, bare, ["take-over"])} == {"adds-empty-server"}
+    assert [*absent_hazards(blueprint, bare, [])] == []
+    assert [*absent_hazards(blueprint, old, ["take-over"])] == []
+    assert [*absent_hazards(blueprint, running, ["take-over"])] == []
 
 
 @pytest.mark.parametrize(

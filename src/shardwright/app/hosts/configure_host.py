@@ -11,14 +11,12 @@ from collections.abc import Sequence
 from shardwright.app.hosts import check_passwords, nodes_conf_copies
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
-from shardwright.model.takeover import CONSENT as TAKE_OVER
 from shardwright.platforms.hosts.changes.actions import StartInstances
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.control.check_storage import check_mounted
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
-from shardwright.platforms.hosts.takeover.refusals import absent_warnings
 from shardwright.server.restore_access import is_restoring
 
 
@@ -43,9 +41,6 @@ def inspect_host(
     if needs_consent and (errors := access.missing_consents(inspection, session.request.allow)):
         return errors
     access.judge(inspection)
-    if TAKE_OVER in session.request.allow:
-        for code, text in absent_warnings(*inspection.blueprint_and_state):
-            inspection.warn(code, text)
     security = session.environment.spec.security
     if is_restoring(security) and instances_with_data(*inspection.blueprint_and_state):
         return ()  # `rebuild.require_no_data` decides, once all hosts are known

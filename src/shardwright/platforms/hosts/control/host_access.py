@@ -169,8 +169,9 @@ class HostAccess:
         """An error for each hazard to data and clients of the host that isn't allowed."""
         seen, who = inspection.blueprint_and_state, subject(inspection.spec)
         data = (*foreign_data(*seen), *moved_data(*seen), *data_on_nfs(*seen))
+        takeovers = (*takeover.hazards(self.spec, *seen), *takeover.absent_hazards(*seen, allowed))
         found = (
-            missing_consent(tuple(takeover.hazards(self.spec, *seen)), allowed, f"{who}: taking over its servers"),
+            missing_consent(takeovers, allowed, f"{who}: taking over its servers"),
             missing_consent(data, allowed, f"{who}: starting its servers"),
             missing_consent(tuple(interrupted_proxies(*seen)), allowed, f"{who}: changing its proxies"),
             missing_consent(tuple(product_switches(*seen)), allowed, f"{who}: changing its engine"),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from ipaddress import ip_address
 
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
@@ -84,15 +84,18 @@ def _lost_addresses(old: OldServer, state: HostState) -> str:
     return f"; it would listen only on {wanted}, no longer on {', '.join(others)}" if others else ""
 
 
-def absent_warnings(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
-    """(code, text) for each server that starts empty in a run that allows takeovers. Its old server may only be down."""
+def absent_hazards(blueprint: Blueprint, state: HostState, allowed: Collection[str]) -> Iterator[Hazard]:
+    """A hazard for each server that starts empty in a run that allows takeovers. Its old server may only be down."""
+    if CONSENT not in allowed:
+        return
     known = instances_with_data(blueprint, state)
     for instance in blueprint.servers:
         if instance not in known and instance.endpoint.port not in state.adopted:
-            yield (
-                "takeover-finds-none",
-                f"no server runs at {instance.name}, so there is none to take over: it starts empty",
+            text = (
+                f"no server runs at {instance.name}, so an empty one would start there; "
+                "if an old server is only down, start it first"
             )
+            yield Hazard("adds-empty-server", instance.name, text)
 
 
 def unwatched_hazards(spec: ClusterSpec, hosts: Iterable[tuple[Blueprint, HostState]]) -> Iterator[Hazard]:
