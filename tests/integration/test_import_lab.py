@@ -30,7 +30,7 @@ def test_a_file_of_redis_8_reaches_each_host(lab: Lab, tmp_path: Path) -> None:
     rows = "".join(f"  - {{name: {host.name}, address: {host.address}}}\n" for host in hosts)
     made = Environment(tmp_path / "trial", SPEC.format(host=hosts[0]) + rows)
     done = made.shardwright("deploy", ".", timeout=900)
-    assert done.proved, done
+    assert done.code == 0, done
     with old_server(tmp_path, program) as old:
         fill(old, large=20 << 20)
         wanted, file = contents([old]), saved(old, tmp_path / "dump.rdb")
@@ -43,4 +43,4 @@ def test_a_file_of_redis_8_reaches_each_host(lab: Lab, tmp_path: Path) -> None:
         server.response_callbacks.clear()
         assert contents([server]) == wanted
     done = made.shardwright("verify", ".", "--deep")
-    assert done.proved, done
+    assert done.code == 0, done
