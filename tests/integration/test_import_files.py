@@ -237,6 +237,29 @@ def test_a_refused_key_fails_the_import(cluster: Local, tmp_path: Path) -> None:
     assert owner.get("a") == b"1"
 
 
+@pytest.mark.long
+def test_an_import_that_evicts_keys_is_not_done(tmp_path: Path) -> None:
+    file = file_with(tmp_path, "dump.rdb", {f"key-{n}": "x" * 1000 for n in range(10_000)})
+    cache = {"maxmemory": "5mb", "maxmemory-policy": "allkeys-lru"}
+    with single(tmp_path, bundled_binary(), **cache) as (environment, server):
+        says(run(environment, "import", "--from", file), 4, "exceeds-memory")
+        assert server.dbsize() == 0
+        says(run(environment, "import", "--from", file, "--allow", "exceeds-memory"), 5, "has evicted keys")
+        says(run(environment, "status"), 1, "import-unfinished")
+
+
+@pytest.mark.long
+def test_the_bundled_engine_reads_plain_files_of_redis_8(tmp_path: Path, monkeypatch) -> None:
+    program = release_or_skip("redis", "8.8")
+    with old_server(tmp_path, program) as old, single(tmp_path, bundled_binary()) as (environment, server):
+        old.execute_command("HSET", "user", "name", "a")
+        monkeypatch.setattr("shardwright.app.imports.program.shutil.which", lambda _: None)
+        says(run(environment, "import", "--from", saved(old, tmp_path / "dump.rdb")), 0, DONE)
+        assert contents([server]) == contents([old])
+        old.execute_command("XADD", "events", "*", "a", "b")
+        says(run(environment, "import", "--from", saved(old, tmp_path / "dump.rdb")), 4, "needs redis 8.8 or newer")
+
+
 def test_files_that_are_no_whole_snapshots_are_refused(cluster: Local, tmp_path: Path) -> None:
     good = file_with(tmp_path, "good.rdb", {f"key-{n}": f"value-{n}" for n in range(100)})
     data, bad = good.read_bytes(), tmp_path / "bad"

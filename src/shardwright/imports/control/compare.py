@@ -240,25 +240,35 @@ def existing_keys(target: Target, database: int, shares: Shares) -> list[bytes]:
 def extra_keys(sources: Sequence[Source], target: Target) -> Iterator[Difference]:
     """Yield the keys of the target that the source of their slot lacks. Keys of other slots are not looked at."""
     owners = {slot: index for index, source in enumerate(sources) for slot in source.slots}
-    for seat, load in target.loads().items():
-        for database in load.databases:
-            for keys in _as_source(target, seat).scan(database):
-                shares: dict[int, list[bytes]] = {}
-                for key in keys:
-                    shares.setdefault(owners.get(slot_of(key), -1), []).append(key)
-                shares.pop(-1, None)
+    sharded = [b"cluster_enabled:1" in cast("bytes", source.ask(("INFO", "cluster"))[0]) for source in sources]
+    loads = target.loads()
+    for shard in target.shards:
+        indexes = {owners.get(slot, -1) for slot in shard.slots}
+        for database in loads[shard.primary].databases:
+            for keys in _as_source(target, shard.primary).scan(database, SCANNED):
+                shares = {index: keys if len(indexes) == 1 else [] for index in indexes}
+                for key in keys if len(indexes) > 1 else ():
+                    shares.get(owners.get(slot_of(key), -1), []).append(key)
                 for index, share in shares.items():
-                    yield from _lacking(sources[index], target, database, share)
+                    if share and index >= 0:
+                        yield from _lacking(sources[index], target, database, share, sharded=sharded[index])
 
 
-def _lacking(source: Source, target: Target, database: int, keys: Sequence[bytes]) -> Iterator[Difference]:
+def _lacking(
+    source: Source, target: Target, database: int, keys: Sequence[bytes], *, sharded: bool
+) -> Iterator[Difference]:
+    """A server that is not `sharded` counts many keys with one command, which is much faster."""
     if database and isinstance(source.send([("SELECT", database), ("SELECT", 0)])[0], ReplyError):
         yield from (Difference(database, key, ONLY_IN_TARGET) for key in keys)
         return
-    (reply,) = source.ask(_on_keys("existing", keys), database=database)
-    present = {*map(int, cast("bytes", reply).split())}
-    if len(present) < len(keys):
-        yield from Comparison(source, target).of(database, [key for n, key in enumerate(keys) if n not in present])
+    chunks = [*batched(keys, LISTED)]
+    if not sharded:
+        counts = source.ask(*(_on_keys("count", chunk) for chunk in chunks), database=database)
+        chunks = [chunk for chunk, found in zip(chunks, counts, strict=True) if found != len(chunk)]
+    for chunk in chunks:
+        (reply,) = source.ask(_on_keys("existing", chunk), database=database)
+        present = {*map(int, cast("bytes", reply).split())}
+        yield from Comparison(source, target).of(database, [key for n, key in enumerate(chunk) if n not in present])
 
 
 def differing_functions(libraries: Mapping[str, bytes], target: Target) -> Iterator[str]:

@@ -76,6 +76,9 @@ function operation.existing()
     return table.concat(positions, ' ')
 end
 
+-- How many of the keys exist. Not for a cluster's node.
+function operation.count() return call('EXISTS', unpack(split(ARGV[3], ARGV[2]))) end
+
 local function pending(key, group, start)
     local rows = call('XPENDING', key, group, start, '+', PENDING)
     for n, row in ipairs(rows) do rows[n] = {row[1], row[2], math.min(row[4], 2 ^ 53)} end -- without the idle time

@@ -160,8 +160,11 @@ end
 local function read_page(key, kind, cursor)
     local length, count = call(LENGTH[kind], key), 1
     if kind ~= 'string' then
-        local bytes = call('MEMORY', 'USAGE', key) or 1
-        count = math.max(1, min(ELEMENTS, math.floor(page_bytes * (length + 1) / bytes)))
+        local bytes, elements = call('MEMORY', 'USAGE', key) or 1, length + 1
+        for _, group in ipairs(kind == 'stream' and call('XINFO', 'GROUPS', key) or {}) do
+            elements = elements + named(group).pending
+        end
+        count = math.max(1, min(ELEMENTS, math.floor(page_bytes * elements / bytes)))
     end
     commands = {}
     cursor = page[kind](key, cursor, count, length)
