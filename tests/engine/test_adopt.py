@@ -216,7 +216,7 @@ def test_a_password_from_a_file_and_replicas_with_another_one(tmp_path: Path) ->
         assert spec.security.password.reveal() == PASSWORD
 
 
-def test_a_silent_port_and_a_server_without_cluster_mode_are_refused(tmp_path: Path) -> None:
+def test_a_silent_port_is_refused_and_a_server_without_cluster_mode_is_not(tmp_path: Path) -> None:
     words = ["--name", "taken", "--directory", str(tmp_path)]
     done = CliRunner().invoke(main, ["adopt", "127.0.0.1:1", *words])
     assert (done.exit_code, "[adopt-no-view]" in done.output) == (3, True), done.output
@@ -225,5 +225,5 @@ def test_a_silent_port_and_a_server_without_cluster_mode_are_refused(tmp_path: P
     done = CliRunner().invoke(main, ["adopt", "redis-0.redis.shop.svc.cluster.local:6379", *words])
     assert (done.exit_code, "[adopt-pods]" in done.output) == (2, True), done.output
     with lab(tmp_path / "s", 6, settings={"cluster-enabled": "no"}) as made:
-        done = CliRunner().invoke(main, ["adopt", f"127.0.0.1:{made.ports[0]}", *words, "--add-sentinels"])
-        assert (done.exit_code, "standalone server on loopback" in done.output) == (4, True), done.output
+        done = CliRunner().invoke(main, ["adopt", f"127.0.0.1:{made.ports[0]}", *words])
+        assert (done.exit_code, "taken: 1 server" in done.output) == (0, True), done.output

@@ -41,6 +41,7 @@ def test_replicas_without_sentinels_are_found_from_any_member(made: Configured) 
         assert (done.exit_code, "[adopt-adds-sentinels]" in done.output) == (0, True), done.output
         spec = load(made.home / "cluster.yml", {})
         assert (spec.mode, spec.replicas, spec.hosts[0].ports) == ("sentinel", 1, (primary, replica))
+    assert "[adopt-layout]" in made.adopt(primary, "--standalone").output
 
     made.start(chained, f"replicaof 127.0.0.1 {replica}")
     linked(at(chained))

@@ -27,16 +27,17 @@ def start(host: LabHost, ports: tuple[int, ...], lines: str, package: str = "red
     host.exec(["sh", "-c", script], timeout=500)
 
 
-def adopted(made: Environment, host: LabHost, *options: str) -> Path:
+def adopted(made: Environment, host: LabHost) -> Path:
     password = made.directory / "password"
     password.touch(0o600)
     password.write_text(WORD)
-    done = made.shardwright(
-        "adopt", f"{host.address}:6379", "--name", "cache", "--password-file", str(password), *options
-    )
+    done = made.shardwright("adopt", f"{host.address}:6379", "--name", "cache", "--password-file", str(password))
     assert done.code == 0, done
     file = made.directory / "inventories/cache/cluster.yml"
-    file.write_text(file.read_text() + f"ssh: {{user: deploy, key: {host.ssh_key}, known_hosts: {host.known_hosts}}}\n")
+    file.write_text(
+        re.sub(r"(?m)^ssh:.*", "", file.read_text())
+        + f"ssh: {{user: deploy, key: {host.ssh_key}, known_hosts: {host.known_hosts}}}\n"
+    )
     return file
 
 
@@ -71,7 +72,7 @@ def test_new_hosts_without_the_module_are_reported(lab: Lab, tmp_path: Path) -> 
     (*new, old), made = lab.fresh(4), Environment(tmp_path, "")
     start(old, (6379,), "loadmodule /usr/lib/redis/modules/redisearch.so", "redis-server redis-redisearch")
     redis.Redis(old.address, password=WORD).execute_command("FT.CREATE", "books", "SCHEMA", "title", "TEXT")
-    file = adopted(made, old, "--add-sentinels")
+    file = adopted(made, old)
     deploy = ("deploy", "cache", "--limit", "new1", "--limit", "new2", "--limit", "new3")
     text = file.read_text()
     for number, host in enumerate(new, 1):

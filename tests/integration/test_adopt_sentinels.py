@@ -35,11 +35,11 @@ def install_server(host: LabHost) -> None:
     )
 
 
-def adopt(made: Environment, address: str, *options: str) -> Result:
+def adopt(made: Environment, address: str) -> Result:
     file = made.directory / "password"
     file.write_text(WORD)
     file.chmod(0o600)
-    return made.shardwright("adopt", address, "--name", "cache", "--password-file", str(file), *options)
+    return made.shardwright("adopt", address, "--name", "cache", "--password-file", str(file))
 
 
 def test_sentinels_of_debians_packages_are_adopted_without_a_restart(lab: Lab, tmp_path: Path) -> None:
@@ -81,10 +81,10 @@ def test_a_standalone_server_gets_sentinels_and_then_leaves(lab: Lab, tmp_path: 
     install_server(old)
     at(old).set("kept", "yes")
     before = at(old).info()["run_id"]
-    adopted = adopt(made, f"{old.address}:6379", "--add-sentinels")
+    adopted = adopt(made, f"{old.address}:6379")
     assert adopted.code == 0, adopted
     file = tmp_path / "inventories/cache/cluster.yml"
-    text = file.read_text() + f"ssh: {{user: deploy, key: {old.ssh_key}, known_hosts: {old.known_hosts}}}\n"
+    text = file.read_text().replace("~/.ssh/id_ed25519", f"{old.ssh_key}, known_hosts: {old.known_hosts}")
     for number, host in enumerate(new, 1):
         text = text.replace(f"192.0.2.{number}", host.address)
     file.write_text(text)

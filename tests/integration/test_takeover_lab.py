@@ -248,7 +248,7 @@ def single(lab: Lab, tmp_path: Path, start: Callable[..., Old], *lines: str) -> 
         setups.install_own_build(host)
     old = start(host, *lines)
     old.client.mset(KEYS)
-    return old, Adopted(tmp_path, old)
+    return old, Adopted(tmp_path, old, "--standalone")
 
 
 def has_keys(old: Old) -> bool:

@@ -18,7 +18,7 @@ LookUp = Callable[[Iterable[str]], Mapping[str, list[str] | str]]
 """Returns the addresses of each DNS name, or why it has none."""
 _FIELDS = ("address", "announce")
 PLACEHOLDERS: Mapping[str, tuple[str, str]] = {f"new{n}": (f"192.0.2.{n}", f"2001:db8::{n}") for n in (1, 2, 3)}
-"""The hosts that `adopt --add-sentinels` writes, each with the IPv4 and IPv6 address that the user must replace.
+"""The hosts that `adopt` adds to a single server, each with the IPv4 and IPv6 address that the user must replace.
 
 Only these pairs are rejected: test networks use the ranges for documentation as real addresses.
 """

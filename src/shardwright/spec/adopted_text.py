@@ -11,6 +11,7 @@ from dataclasses import asdict
 from ipaddress import ip_address
 from types import MappingProxyType
 
+from shardwright.spec.addresses import PLACEHOLDERS
 from shardwright.spec.model import ClusterSpec, HostSpec, Mode, Persistence
 from shardwright.spec.names import LOCAL
 from shardwright.spec.scaffold import scalar
@@ -21,7 +22,7 @@ Users = Mapping[str, Fields]
 _NO_USERS: Users = MappingProxyType({})
 _DEFAULT_PERSISTENCE = Persistence()
 _DOMAINS = "none, host, rack or zone"
-_SSH = "# ssh: {user: deploy, key: ~/.ssh/id_ed25519} # without this line, your ssh configuration decides"
+_SSH = "ssh: {user: deploy, key: ~/.ssh/id_ed25519} # without this line, your ssh configuration decides"
 
 
 def adopted_text(
@@ -37,10 +38,11 @@ def adopted_text(
         system: whether servers on loopback are a service of this machine, and not a user's own processes.
     """
     local = all(ip_address(h.address).is_loopback for h in spec.hosts)
+    ssh = _SSH if spec.hosts[0].name in PLACEHOLDERS else f"# {_SSH}"  # an example must not reach real hosts
     parts = [
         *_head(spec, door),
         *([] if spec.mode is Mode.STANDALONE else [f"spread: {spec.spread.value} # as it is now: {_DOMAINS}"]),
-        *(_this_machine(spec, system) if local else ["", _SSH]),
+        *(_this_machine(spec, system) if local else ["", ssh]),
         "",
         *_hosts(spec, local),
         "",

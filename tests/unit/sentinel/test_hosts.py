@@ -21,7 +21,7 @@ SETTINGS = {"port": "6379", "appendonly": "yes", "appendfsync": "everysec", "sav
 
 def standalone() -> str:
     state = State({A: server(A, at=("10.0.0.9", 6379), settings=SETTINGS)}, {}, {})
-    text = adopted_text(sentinel_spec("cache", state, None, add_sentinels=True).spec, {}, "10.0.0.9:6379")
+    text = adopted_text(sentinel_spec("cache", state, None).spec, {}, "10.0.0.9:6379")
     return text.replace("192.0.2.", "10.0.0.")
 
 

@@ -216,12 +216,14 @@ def test_all_reasons_are_said_at_once() -> None:
 def test_a_placeholder_is_a_mistake_in_the_file(old: str, placeholder: str) -> None:
     view = ServerView((old, 6379), None, False, True, 0, 0, 0, "valkey", "9.1.2", defaults(SIX[0]))
     state = State({Seat(f"{old}:6379", old): view}, {}, {})
-    text = adopted_text(sentinel_spec("c", state, None, add_sentinels=True).spec, {}, old)
+    text = adopted_text(sentinel_spec("c", state, None).spec, {}, old)
     with pytest.raises(SpecError) as caught:
         loads(text)
     assert [problem.code for problem in caught.value.problems] == ["address-placeholder"] * 3
     assert placeholder in text.splitlines()[caught.value.problems[1].line - 1]
-    assert loads(text.replace(placeholder[:-1], old[:-1]))[0].hosts[0].ssh.user is None
+    assert len(loads(text.replace(placeholder[:-1], old[:-1]))[0].hosts) == 4
+    (host,) = written(sentinel_spec("c", state, None, standalone=True).spec).hosts
+    assert (host.address, host.ssh.user) == (old, None)
 
 
 def watched(servers: list[tuple[str, int]], sentinels: list[tuple[str, int]]) -> State:

@@ -95,7 +95,7 @@ def adopt_environment(
     source: PasswordSource,
     env: Mapping[str, str],
     force: bool = False,
-    add_sentinels: bool = False,
+    standalone: bool = False,
     drop: Collection[str] = (),
     tls: TlsFiles | None = None,
 ) -> AdoptResult:
@@ -108,7 +108,7 @@ def adopt_environment(
         source: the user to log in as, and where its password is.
         env: environment variables, which may have the password.
         force: overwrite existing files.
-        add_sentinels: write three new hosts for a single server.
+        standalone: write a single server as it is, without three new hosts.
         drop: names of the losses that the user accepts.
         tls: the files to connect with; None: without TLS.
 
@@ -120,11 +120,11 @@ def adopt_environment(
     door, home = _door(address), directory / name
     refuse_existing(directory, name, force=force)
     access, client = source.access(env, home), TlsClient(tls) if tls else None
-    found = look(door, name, access.login, client, add_sentinels=add_sentinels)
+    found = look(door, name, access.login, client, standalone=standalone)
     whole = on_hosts(found, access, client, drop)
     adoption, users = whole.adoption, whole.users
     text = adopted_text(adoption.spec, users.password, address, users.entries, system=whole.system)
-    checked = text.replace("{name: new", "{name: host") if add_sentinels else text  # no placeholders by these names
+    checked = text.replace("{name: new", "{name: host")  # no placeholders by these names
     spec = loaded(checked, whole.files, env)
     if keys := {home / target: origin for origin, target in whole.keys if not (home / target).exists()}:
         adoption = replace(adoption, findings=(*adoption.findings, missing_keys(keys)))
@@ -155,6 +155,7 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
         said.append(
             f"nothing was changed; write the addresses of the hosts {new} into cluster.yml: they get replicas and Sentinels"
         )
+        said.append("to manage the server alone, on its own host, adopt again with  --standalone --force")
         return [*said, f"next: shardwright deploy {adopted.files[0]} --limit {limits}"]
     replicas = count(spec.replicas, "replica")
     shape = {

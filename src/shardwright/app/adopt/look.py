@@ -12,9 +12,8 @@ from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.undeclared_seats import AnnouncedAddresses
 from shardwright.app.adopt.adopted_spec import AdoptedSpec, adopted_spec
 from shardwright.app.adopt.details import Details, read_details, read_sentinel_users
-from shardwright.app.adopt.sentinels import sentinel_spec
+from shardwright.app.adopt.sentinels import not_single, sentinel_spec
 from shardwright.app.adopt.tls import TlsClient
-from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
@@ -37,7 +36,7 @@ class Found:
     sentinel_users: Mapping[Seat, Mapping[str, User]] = field(default_factory=dict, repr=False)
 
 
-def look(door: tuple[str, int], name: str, login: Login | None, tls: TlsClient | None, *, add_sentinels: bool) -> Found:
+def look(door: tuple[str, int], name: str, login: Login | None, tls: TlsClient | None, *, standalone: bool) -> Found:
     """Read whatever runs at `door`.
 
     Raises:
@@ -51,12 +50,11 @@ def look(door: tuple[str, int], name: str, login: Login | None, tls: TlsClient |
         if state is not None:
             details = read_details(transport, state.servers)
             password = login.password if login else None
-            adoption = sentinel_spec(name, state, password, add_sentinels=add_sentinels, encrypted=tls is not None)
+            adoption = sentinel_spec(name, state, password, standalone=standalone, encrypted=tls is not None)
             return Found(adoption, state.servers, details, read_sentinel_users(transport, state.sentinels))
     found = look_at_cluster(first, places, name, login, connect, encrypted=tls is not None)
-    if add_sentinels:
-        text = f"{first} is a node of a cluster; --add-sentinels is for a single server"
-        raise PlanError("adopt-layout", text, hint="adopt it without that option")
+    if standalone:
+        raise not_single(str(first))
     return found
 
 

@@ -1,7 +1,7 @@
 """Makes the spec for servers that are no cluster: with Sentinels, a primary with replicas, or a single server.
 
-A single server that should get Sentinels becomes the last host, after three new ones. So these get the Sentinels, and
-its own host needs no change.
+Unless it is to stay standalone, a single server becomes the last host, after three new ones. So these get the Sentinels,
+and its own host needs no change.
 """
 
 from __future__ import annotations
@@ -28,16 +28,22 @@ from shardwright.spec.sentinel import PORT_DISTANCE
 
 
 def sentinel_spec(
-    name: str, state: State, password: Secret | None, *, add_sentinels: bool = False, encrypted: bool = False
+    name: str, state: State, password: Secret | None, *, standalone: bool = False, encrypted: bool = False
 ) -> AdoptedSpec:
-    """Return the spec that describes `state`, the result of `discover`. With `add_sentinels`, it has three new hosts.
+    """Return the spec that describes `state`, the result of `discover`.
+
+    A single server gets three new hosts, unless `standalone` is set or they could not reach it.
 
     Raises:
         PlanError: ``adopt-engine``, ``adopt-tls``, ``adopt-port-mapped``, ``adopt-layout``.
     """
     _refuse(state, encrypted)
-    hosts = _with_new_hosts(state) if add_sentinels else _hosts(state)
-    settings = adopted_settings(state.servers, () if add_sentinels else OWN_DEFAULTS)
+    (first, *others), is_watched = state.servers.values(), bool(state.sentinels)
+    if standalone and (others or is_watched):
+        raise not_single(host_port(*first.at))
+    grows = not (standalone or others or is_watched or ip_address(first.at[0]).is_loopback)
+    hosts = _with_new_hosts(*first.at) if grows else _hosts(state)
+    settings = adopted_settings(state.servers, () if grows else OWN_DEFAULTS)
     local = all(ip_address(host.address).is_loopback for host in hosts)
     servers = sum(len(host.ports) for host in hosts)
     spec = ClusterSpec(
@@ -53,7 +59,7 @@ def sentinel_spec(
         spread=Domain.HOST if all(len(host.ports) <= 1 for host in hosts) else Domain.NONE,
         sentinel=_options(state) if state.sentinels else None,
     )
-    notes = () if add_sentinels else (*_new_sentinels(spec), *access_findings(spec, ()))
+    notes = () if grows else (*_new_sentinels(spec), *access_findings(spec, ()))
     return AdoptedSpec(spec, (*settings.findings, *notes), (*settings.losses, *_scripts(state)))
 
 
@@ -129,16 +135,15 @@ def _hosts(state: State) -> tuple[HostSpec, ...]:
     )
 
 
-def _with_new_hosts(state: State) -> tuple[HostSpec, ...]:
+def not_single(server: str) -> PlanError:
+    """The refusal of ``--standalone`` for a server that has company."""
+    text = f"{server} has replicas, Sentinels or a cluster; --standalone is for a single server"
+    return PlanError("adopt-layout", text, hint="adopt it without that option")
+
+
+def _with_new_hosts(address: str, port: int) -> tuple[HostSpec, ...]:
     """The new hosts have placeholders for their addresses."""
-    (address, port), *others = (view.at for view in state.servers.values())
-    if others or state.sentinels:
-        text = f"{host_port(address, port)} has replicas or Sentinels; --add-sentinels is for a single server"
-        raise PlanError("adopt-layout", text, hint="adopt it without that option")
     ip = ip_address(address)
-    if ip.is_loopback:
-        text = f"{host_port(address, port)} is a standalone server on loopback; wanted an address that new hosts reach"
-        raise PlanError("adopt-layout", text, hint="name it by its address in your network")
     new = (HostSpec(name, placeholders[ip.version == 6], (port,)) for name, placeholders in PLACEHOLDERS.items())
     return (*new, HostSpec("old", address, (port,)))
 

@@ -53,9 +53,7 @@ def render(environment: str, host: str | None, out: Path | None) -> None:
 @click.option("--name", default="adopted", show_default=True, help="Name of the environment and the cluster.")
 @click.option("--directory", type=click.Path(file_okay=False, path_type=Path), default=Path("inventories"))
 @click.option("--force", is_flag=True, help="Overwrite an existing environment.")
-@click.option(
-    "--add-sentinels", is_flag=True, help="For a single server: add three new hosts with replicas and Sentinels."
-)
+@click.option("--standalone", is_flag=True, help="Keep a single server as it is: add no hosts and Sentinels.")
 @click.option("--namespace", default="", help="On Kubernetes: namespace of the pods.")
 @click.option("--context", default="", help="On Kubernetes: context of the kubeconfig.")
 @exits_with_code
@@ -71,7 +69,7 @@ def adopt(
     name: str,
     directory: Path,
     force: bool,
-    add_sentinels: bool,
+    standalone: bool,
     namespace: str,
     context: str,
 ) -> None:
@@ -84,8 +82,8 @@ def adopt(
 
     if (cert and not cacert) or (key and not cert):
         raise click.UsageError("--key needs --cert, and --cert needs --cacert")
-    if "=" in address and (cacert or add_sentinels):
-        raise click.UsageError("--cacert and --add-sentinels are not for pods")
+    if "=" in address and (cacert or standalone):
+        raise click.UsageError("--cacert and --standalone are not for pods")
     source = PasswordSource(variable, file, user)
     if "=" in address:
         from shardwright.app.adopt.pods import adopt_pods
@@ -109,7 +107,7 @@ def adopt(
             source=source,
             env=os.environ,
             force=force,
-            add_sentinels=add_sentinels,
+            standalone=standalone,
             drop=drop,
             tls=TlsFiles(cacert, cert, key) if cacert else None,
         )
