@@ -174,7 +174,10 @@ class Copier:
             self._confirm(index, copied)
             stream = self._target.stream(index)
             self._due[index] = _Sent(stream, small, retries)
-            self._count(copied, stream.send(database, commands))
+            size = stream.send(database, commands)
+            self._count(copied, size)
+            if size > PAGE_BYTES:  # or each shard would keep large values in memory
+                self._confirm(index, copied)
             if len(small) < len(share):
                 for key in (key for key, _, form, _ in share if form == LARGE):
                     self._copy_pages(database, key, stream.shard.primary, copied)

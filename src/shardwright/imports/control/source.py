@@ -146,7 +146,8 @@ class Source:
             database: its number.
             keys: up to `LISTED` names; None: all keys.
             page: approximate bytes of the largest value that comes as `STRING` or `COMMANDS`.
-            dump: bytes of the largest value that comes `DUMPED`; 0: none. Types without commands always do.
+            dump: bytes of the largest value that comes `DUMPED`; 0: none. Not for strings beyond a page.
+                Types without commands always do.
         """
         cursor, left = b"0", keys or ()
         while True:

@@ -196,7 +196,7 @@ function operation.rows()
         if kind == 'string' then
             local value = call('GETRANGE', key, '0', last_byte)
             if #value <= string_bytes then return 's', value end
-            if dump_bytes == 0 or call('STRLEN', key) > dump_bytes then return 'l', '' end
+            if dump_bytes == 0 or call('STRLEN', key) > page_bytes then return 'l', '' end
         end
         local dump = dump_bytes > 0 and call('DUMP', key)
         if dump and #dump <= dump_bytes then return 'd', dump end
