@@ -109,7 +109,7 @@ def _head(spec: ClusterSpec, door: str) -> list[str]:
 
 def _this_machine(spec: ClusterSpec, system: bool) -> list[str]:
     if system:
-        return ["", "service_manager: auto # a service of this machine: a deploy uses sudo"]
+        return ["", "service_manager: auto # a service of this machine: deploy as root"]
     return [
         "",
         "ssh: {sudo: false}",

@@ -33,6 +33,7 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.spec.addresses import PLACEHOLDERS
 from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.model import ClusterSpec, Domain, Mode
+from shardwright.spec.names import LOCAL
 from shardwright.spec.regular_files import read_regular
 from shardwright.spec.scaffold import refuse_existing
 from shardwright.spec.security import MAX_FILE, ask_for, password_line
@@ -85,6 +86,8 @@ class AdoptResult:
     adoption: AdoptedSpec
     plan: Plan | None
     """None if the file has hosts or Sentinels that do not run yet, or names keys that the user must copy first."""
+    needs_root: bool = False
+    """Whether the servers are a service of this machine, where shardwright does not use sudo."""
 
 
 def adopt_environment(
@@ -130,7 +133,8 @@ def adopt_environment(
         adoption = replace(adoption, findings=(*adoption.findings, missing_keys(keys)))
     is_running = adoption.spec.mode is not Mode.SENTINEL or adoption.spec.sentinel is not None
     plan = _first_plan(spec) if is_running and not whole.keys else None
-    return AdoptResult(write_environment(home, text, whole.files), adoption, plan)
+    needs_root = whole.system and spec.hosts[0].connect == LOCAL
+    return AdoptResult(write_environment(home, text, whole.files), adoption, plan, needs_root)
 
 
 def _first_plan(spec: ClusterSpec) -> Plan:
@@ -168,6 +172,8 @@ def adoption_text(adopted: AdoptResult) -> list[str]:
     )
     if spec.spread is Domain.HOST and len(spec.hosts) > 1:
         said.append("add zones to the hosts if they have some; then write  spread: zone")
+    if adopted.needs_root:
+        said.append("the servers are a service of this machine: deploy as root")
     file, plan = adopted.files[0], adopted.plan
     if plan is None:
         has_failover = spec.sentinel is not None or (spec.mode.sharded and spec.replicas)
