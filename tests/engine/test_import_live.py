@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import random
 import shlex
+import socket
 import subprocess
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 import redis
@@ -20,6 +21,9 @@ from tests.kit.ports import block
 from tests.kit.releases import release_or_skip, releases
 from tests.kit.servers import Servers, bundled_binary
 from tests.kit.waiting import wait_for
+
+from shardwright.adapters.logged_in_socket import packed
+from shardwright.imports.control.replication_link import ReplicationLink
 
 pytestmark = pytest.mark.engine
 long = pytest.mark.long
@@ -438,3 +442,40 @@ def test_a_fence_that_a_server_has_stored_is_lifted_in_its_file_too(tmp_path, in
                 assert "1000000" not in file.read_text()
             finally:
                 server.kill()
+
+
+@long
+def test_a_cut_over_that_is_given_up_sets_no_fence_and_a_fence_that_a_kill_left_is_taken_over(source, into) -> None:
+    url, target = url_of(source), into.primaries()[0]
+    follower = into.imports(url)
+    follower.says(FOLLOWS)
+    target.execute_command("CLIENT", "PAUSE", 50_000, "WRITE")  # the import waits to note its next state
+    asking = into.imports(url, *CUT_OVER)
+    asking.says("catch up")
+    asking.kill()
+    target.execute_command("CLIENT", "UNPAUSE")
+    follower.says("following goes on")
+    source.execute_command("SET", "later", 1)
+    arrives(into, "later", b"1")
+    follower.kill()
+    source.execute_command("CONFIG", "SET", "min-replicas-to-write", 1_000_000)
+    assert "the source is fenced" in into.imports(url, *CUT_OVER).ends()
+    assert contents(into.primaries()) == contents([source])
+    into.imports(url, "--lift-fence").ends()
+    assert settings(source)[b"min-replicas-to-write"] == b"0"
+
+
+def test_the_link_logs_in_only_for_its_relay(source) -> None:
+    def connect() -> socket.socket:
+        return socket.create_connection(("127.0.0.1", port_of(source)), 60)
+
+    def answers(password: str) -> bytes:
+        with socket.create_connection(("127.0.0.1", link.port), 60) as stream, stream.makefile("rb") as lines:
+            stream.sendall(b"".join(map(packed, (("PING",), ("AUTH", password), ("EXISTS", "key:1")))))
+            with suppress(ConnectionResetError):
+                return b"".join(lines.readline() for _ in range(3))
+        return b""
+
+    with closing(ReplicationLink(connect, None)) as link:
+        assert b":1" not in answers("guessed")
+        assert answers(link.token.reveal()) == b"+PONG\r\n+OK\r\n:1\r\n"

@@ -9,7 +9,7 @@ from shardwright.imports.control.fence import Fence
 
 
 def lift_fence(session: Session) -> None:
-    """Give all servers of the source their old settings back, also during a failover.
+    """Give all servers of the source their old settings back, even if some are down.
 
     Raises:
         ShardwrightError: the source can't be reached; ``fence-not-lifted``.
