@@ -24,7 +24,7 @@ from shardwright.server.replies import printable
 Name = tuple[int, bytes]
 """The number of a database, and a key."""
 ANY_LENGTH = 1 << 40
-MOST_COMMANDS = 100_000
+MOST_COMMANDS = 1_000_000
 """Commands that are read at a time."""
 _WITHOUT_DATA = frozenset({b"ping", b"multi", b"exec", b"publish", b"spublish", b"replconf", b"script"})
 _WHOLE_DATABASES = frozenset(name.lower().encode() for name in WHOLE_DATABASES)

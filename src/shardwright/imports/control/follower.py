@@ -7,21 +7,24 @@ then an error, and is not repaired: somebody else may have written that key in t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from shardwright.errors import ApplyError
 from shardwright.imports.control.changed_keys import ChangedKeys, Name
 from shardwright.imports.control.compare import Comparison
 from shardwright.imports.control.copy_keys import Copier
+from shardwright.imports.control.source import batched
 from shardwright.imports.control.source_shards import info_of, source_changed
 from shardwright.imports.control.target import Target
 from shardwright.model.wording import key_text
 from shardwright.modes.replication.control.compare_keys import Difference
 from shardwright.server.replies import number
 
-MOST_KEYS = 5_000
-"""Changed keys that are copied at a time."""
+MOST_KEYS = 100_000
+"""Changed keys that are held at a time. Among them, a key is copied once, however often it has changed."""
+BATCH = 1_000
+"""Keys that are copied before they are compared. The fewer, the fewer change in between."""
 LARGE_BYTES = 1 << 20
 REST = 10
 """A large key is copied again only after this many times what its last copy took."""
@@ -92,7 +95,8 @@ class Follower:
         names |= self._waiting
         self._waiting = set() if hurry else names & self._rests.keys()
         for database, keys in _by_database(names - self._waiting):
-            self._copy(database, keys)
+            for batch in batched(keys, BATCH):
+                self._copy(database, batch)
         due = [name for name, suspicion in self._suspicions.items() if suspicion.offset <= self.changes.offset]
         for database, keys in _by_database(due):
             self._look_again(database, keys)
@@ -103,7 +107,7 @@ class Follower:
         if names := {(difference.database, difference.key) for difference in differences} - self._waiting:
             self._suspicions = dict.fromkeys(names, _Suspicion(self._relay_offset(), 1)) | self._suspicions
 
-    def _copy(self, database: int, keys: list[bytes]) -> None:
+    def _copy(self, database: int, keys: Sequence[bytes]) -> None:
         clock = self._target.context.clock
         began = clock.now()
         copied = self._copier.copy(database, keys)

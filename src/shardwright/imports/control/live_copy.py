@@ -139,9 +139,6 @@ class LiveCopy:
             self.opaque += comparison.opaque
         if any(load.expiring for load in self._target.loads().values()):  # other keys are counted under the fence
             self._suspect_extra_keys()
-        for _ in range(LOOKS):  # a real difference must not cost a pause of writes
-            if any(follower.has_suspicions for follower in self._followers):
-                self.catch_up()
 
     def await_quick_moment(self) -> float:
         """Catch up until that is quick, or gets no quicker. Return what the last catch-up took.
@@ -160,6 +157,9 @@ class LiveCopy:
             text = f"the source changes faster than the import follows: writes would pause for {duration(seconds)}"
             hint = "run it again when clients write less, or on a faster machine, and without a bandwidth limit"
             raise ApplyError("import-behind", text, hint=hint)
+        for _ in range(LOOKS):  # a real difference must not cost a pause of writes
+            if any(follower.has_suspicions for follower in self._followers):
+                seconds = self.catch_up()
         return seconds
 
     def prove(self) -> None:
@@ -219,7 +219,10 @@ class LiveCopy:
 
     def _tell_busy(self) -> None:
         if self._clock.now() - self._looked > 3 * LOOK_SECONDS:
-            self._tell("copying changed keys")
+            self._tell(f"behind; {self._copied()}")
+
+    def _copied(self) -> str:
+        return f"{count(sum(follower.copied for follower in self._followers), 'changed key')} copied"
 
     def _step(self, *, hurry: bool = False) -> bool:
         more = [follower.step(hurry=hurry) for follower in self._followers]
@@ -302,10 +305,9 @@ class LiveCopy:
         while self._ahead and not self._is_ahead(self._ahead[0][1]):
             self._ahead.popleft()
         seconds = self._clock.now() - self._ahead[0][0] if self._ahead else 0
-        copied = count(sum(follower.copied for follower in self._followers), "changed key")
         large = sum(follower.waiting for follower in self._followers)
         waiting = f", {count(large, 'large key')} waiting" if large else ""
-        return f"lag {size(self._behind(offsets))}, {seconds:.0f} s; {copied} copied{waiting}"
+        return f"lag {size(self._behind(offsets))}, {seconds:.0f} s; {self._copied()}{waiting}"
 
     def _is_ahead(self, offsets: Sequence[int]) -> bool:
         return any(offset > each.changes.offset for each, offset in zip(self._followers, offsets, strict=True))
