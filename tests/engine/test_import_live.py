@@ -91,7 +91,8 @@ def test_redis_8_moves_into_a_valkey_cluster_while_clients_write(tmp_path, shard
             follower.says(FOLLOWS)
             source.execute_command("SETRANGE", "large", 1_000_000, "changed")
             source.execute_command("FUNCTION", "LOAD", "REPLACE", LIBRARY.replace("hello", "changed"))
-            assert source.execute_command("WAIT", 1, 50) == 0
+            pipeline = source.pipeline(transaction=False).execute_command("INCR", "unconfirmed")
+            assert pipeline.execute_command("WAIT", 1, 50).execute() == [1, 0]
             assert "[import-unfinished]" in into.run("verify", ".").ends(1)
             follower.says("following: lag ")
             writer.goes_on()

@@ -147,8 +147,9 @@ def sentinel_of(directory: Path, port: int, primary: int, password: str, own_pas
 
 
 def lasting(servers: Sequence[redis.Redis]) -> dict[bytes, object]:
-    """The contents without the keys that expire during a test."""
-    return {key: value for key, value in contents(servers).items() if not key.startswith(b"~")}
+    """The contents, once the keys that expire during a test are gone."""
+    wait_for(lambda: not any(server.execute_command("KEYS", "~*") for server in servers), "keys expire")
+    return contents(servers)
 
 
 class Writer:
