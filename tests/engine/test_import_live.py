@@ -11,9 +11,11 @@ from contextlib import ExitStack, closing, suppress
 
 import pytest
 import redis
+from redis.crc import key_slot
 from tests.kit.backups import PASSWORD
 from tests.kit.certificates import Authority
 from tests.kit.clusters import client, fail_over, lab
+from tests.kit.configured import at, configured
 from tests.kit.hints import advised
 from tests.kit.importing import LIBRARY, contents, fill, old_server, raw
 from tests.kit.live_imports import CUT_OVER, Writer, deployment, lasting, port_of, sentinel_of, url_of
@@ -336,6 +338,50 @@ def test_a_user_with_tls_who_may_not_replicate_copies_by_scan(tmp_path, into) ->
         assert contents(into.primaries()) == contents([source])
         assert not takes_writes(source)
     assert [file for file in into.directory.rglob("*") if file.is_file() and b"s3cret" in file.read_bytes()] == []
+
+
+@long
+@releases("redis-7.0", "valkey-9.1")
+def test_a_cluster_that_takes_only_tls_and_users_is_copied_by_scan_and_cut_over(tmp_path, binary) -> None:
+    ca = Authority(tmp_path)
+    cert, key = ca.leaf("server", "127.0.0.1")
+    lines = (
+        *("port 0", "tls-cluster yes", "tls-replication yes", "tls-auth-clients no", "cluster-enabled yes"),
+        *(f"tls-cert-file {cert}", f"tls-key-file {key}", f"tls-ca-cert-file {ca.cert}"),
+        *("user default off", "user admin on >admin ~* &* +@all", f"user mover on >s3cret {SCAN_RIGHTS}"),
+    )
+    login = {"username": "admin", "password": "admin", "ssl": True, "ssl_ca_certs": str(ca.cert)}
+    (tmp_path / "old").mkdir()
+    with configured(tmp_path / "old", binary) as old, deployment(tmp_path / "new", 3) as into:
+        ports, buses = old.ports[:2], old.ports[2:4]
+        for port, bus in zip(ports, buses, strict=True):
+            old.start(port, *lines, f"tls-port {port}", f"cluster-port {bus}")
+        nodes = [at(port, **login) for port in ports]
+        nodes[0].execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 7999)
+        nodes[1].execute_command("CLUSTER", "ADDSLOTSRANGE", 8000, 16383)
+        nodes[0].execute_command("CLUSTER", "MEET", "127.0.0.1", ports[1], buses[1])
+        wait_for(lambda: all(node.cluster("info")["cluster_state"] == "ok" for node in nodes), "the cluster")
+
+        def write(wanted: dict[bytes, bytes]) -> None:
+            for name, value in wanted.items():
+                nodes[key_slot(name) >= 8000].set(name, value)
+
+        def imported() -> dict[bytes, object]:
+            return {name: value[2] for name, value in contents(into.primaries()).items()}
+
+        into.environ["SHARDWRIGHT_SOURCE_PASSWORD"] = "s3cret"
+        url, trust = f"rediss://mover@127.0.0.1:{ports[1]}", ("--source-ca", ca.cert)
+        write(wanted := {b"key:%d" % n: b"%d" % n for n in range(300)})
+        assert "[source-refuses-replication]" in into.imports(url, *trust).ends(4)
+        assert "by SCAN" in into.imports(url, *trust, "--writers-stopped").ends()
+        assert imported() == wanted
+
+        for node in nodes:
+            node.execute_command("ACL", "SETUSER", "mover", "-@all", "resetkeys", *RIGHTS.split())
+        write(more := {b"more:%d" % n: b"%d" % n for n in range(300)})
+        into.imports(url, *trust, *CUT_OVER).ends()
+        assert imported() == wanted | more
+        assert {node.config_get("min-replicas-to-write")["min-replicas-to-write"] for node in nodes} == {"1000000"}
 
 
 @long
