@@ -26,7 +26,7 @@ from shardwright.model.progress import Moment, ProgressEvent, spaced
 from shardwright.model.slots import slot_of
 from shardwright.model.wording import count, key_text
 
-DELETES, REPLACES = "deletes-keys", "overwrites-keys"
+REPLACES = "overwrites-keys"
 PROVED = "cut over"
 """The state of a mark from the moment when clients may write to the target. Its keys are then no longer ours."""
 
@@ -138,11 +138,13 @@ class FirstCopy:
                 slots[slot] += 1
         text = f"the import would delete {count(slots.total(), 'key')} that only the target has ({key_text(example)})"
         if slots and not self.resumed:
-            yield Hazard(DELETES, "keys", text)
+            yield Hazard("deletes-keys", "keys", text)
             return
         for source in self.sources:
             if sum(keys for slot, keys in slots.items() if slot in source.slots) > source.load().keys:
-                yield Hazard(DELETES, "keys", f"{source.name} has lost most of its keys since the last copy, so {text}")
+                yield Hazard(
+                    "deletes-keys", "keys", f"{source.name} has lost most of its keys since the last copy, so {text}"
+                )
 
     def _delete_extra_keys(self) -> None:
         copiers = [Copier(source, self.target) for source in self.sources]
