@@ -47,7 +47,7 @@ _RULES = (
         Blocked(
             "upgrade-path",
             "Redis can't reliably read Valkey's files",
-            "deploy a second cluster and import the data (docs/import-live.md), or stay with Valkey",
+            "deploy a second cluster and import the data into it, or stay with Valkey",
         ),
     ),
     _Rule(
@@ -59,7 +59,7 @@ _RULES = (
             "upgrade-path",
             "Redis 7.4 and newer write an RDB version (12 or higher) "
             "that Valkey refuses by default and can read only in part, so Valkey can't safely replicate from it",
-            "deploy a second cluster and import the data (docs/import-live.md), or stay with Redis",
+            "deploy a second cluster and import the data into it, or stay with Redis",
         ),
     ),
     _Rule(

@@ -315,6 +315,6 @@ def _services(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shar
         yield PlanError(
             "distribution-service-running",
             f"{who}: {unit} runs (pid {pid}) and may hold data; it was left alone",
-            hint=f"to keep it, adopt it, and take it over as root (docs/takeover.md); if nobody needs it: "
+            hint=f"to keep it, adopt it, and take it over as root; if nobody needs it: "
             f"systemctl disable --now {unit}; then run again",
         )
