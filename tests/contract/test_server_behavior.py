@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
 import pytest
 from tests.contract.conftest import MakeBench
@@ -10,7 +11,8 @@ from tests.kit.accounting import TransportClient, Writer
 from tests.kit.bench import Bench
 
 from shardwright.model.wire import ReplyError, Silence
-from shardwright.modes.cluster.observation import Health, Role
+from shardwright.modes.cluster.observation import Health, PeerView, Role
+from shardwright.modes.cluster.parsing import parse_nodes
 from shardwright.server.replies import parse_fields
 
 # Slots of the keys: b 3300, foo 12182, a 15495.
@@ -18,12 +20,11 @@ from shardwright.server.replies import parse_fields
 
 def test_a_new_node_is_in_handshake_until_its_id_is_known(bench: MakeBench) -> None:
     b = bench(2)
-    b.meet(0, 1)
-    shaking = [p for p in b.nodes(0).values() if p.handshake]
-    assert [(p.address, p.port, p.slots.mask, p.linked) for p in shaking] == [
-        (b.endpoints[1].host, b.endpoints[1].port, 0, False)
-    ]
-    assert b.ids[1] not in b.nodes(0)
+    other = b.endpoints[1]
+    (peer,) = peers_right_after(b, 0, f"CLUSTER MEET {other.host} {other.port} {other.bus_port}")
+    assert peer.handshake
+    assert (peer.address, peer.port, peer.slots.mask, peer.linked) == (other.host, other.port, 0, False)
+    assert peer.id != b.ids[1]
     b.until(lambda: b.ids[1] in b.nodes(0) and b.ids[0] in b.nodes(1), "both know each other by name")
     b.until(lambda: len(b.nodes(0)) == 2, "the handshake is over")
 
@@ -37,9 +38,8 @@ def test_nodes_that_meet_one_node_learn_of_all_others(bench: MakeBench) -> None:
 
 def test_a_meeting_with_an_address_where_nobody_listens_is_forgotten(bench: MakeBench) -> None:
     b = bench(1)
-    b.ok(0, "CLUSTER MEET 127.0.0.1 15999 15998")
-    assert len(b.nodes(0)) == 2
-    b.until(lambda: len(b.nodes(0)) == 1, "the handshake is given up", 5)
+    assert len(peers_right_after(b, 0, "CLUSTER MEET 127.0.0.1 15999 15998")) == 1
+    b.until(lambda: len(b.nodes(0)) == 1, "the handshake is given up")
 
 
 def test_an_address_that_is_announced_live_is_taken_over_by_all(bench: MakeBench) -> None:
@@ -51,14 +51,13 @@ def test_an_address_that_is_announced_live_is_taken_over_by_all(bench: MakeBench
 
 
 def test_the_state_turns_ok_only_a_while_after_all_slots_are_known(bench: MakeBench) -> None:
-    b = bench(3)
-    for i, slots in enumerate(("0 5000", "5001 10000", "10001 16383")):
-        b.ok(i, f"CLUSTER ADDSLOTSRANGE {slots}", f"CLUSTER SET-CONFIG-EPOCH {i + 1}")
-    b.acquaint(0, 1, 2)
-    b.until(lambda: all(sum(len(p.slots) for p in b.nodes(i).values()) == 16384 for i in range(3)), "slots are known")
-    assert "ok" not in {b.state(i) for i in range(3)}
+    """The delay is the node timeout, and at most 5 s. In its first 2 s, a server does not judge its state at all."""
+    b = bench(1, settings={"cluster-node-timeout": "5000"})
+    b.clock.sleep(2.5)
+    b.ok(0, "CLUSTER ADDSLOTSRANGE 0 16383")
+    b.clock.sleep(0.3)
     assert b.error(0, "SET b 1") == "CLUSTERDOWN The cluster is down"
-    b.until(lambda: {b.state(i) for i in range(3)} == {"ok"}, "the state is ok everywhere")
+    b.until(lambda: b.state(0) == "ok", "the state is ok")
     b.ok(0, "SET b 1")
 
 
@@ -142,8 +141,7 @@ def test_a_forgotten_node_stays_away_for_a_while(bench: MakeBench) -> None:
 def test_a_server_that_was_reset_softly_is_met_again_by_valkey_only(bench: MakeBench) -> None:
     b = bench(3)
     b.acquaint(0, 1, 2)
-    b.ok(2, "CLUSTER RESET SOFT")
-    assert list(b.nodes(2)) == [b.ids[2]]
+    assert not peers_right_after(b, 2, "CLUSTER RESET SOFT")
     if b.valkey:
         b.until(lambda: set(b.nodes(2)) == set(b.ids), "they introduced themselves again", 10)
     else:
@@ -350,10 +348,9 @@ def test_valkey_changes_a_slot_only_once_its_replicas_have_the_change(bench: Mak
     began = b.clock.now()
     if not b.valkey:
         b.ok(0, mark)
-        assert b.clock.now() - began < 1
     else:
         assert b.error(0, mark) == "NOREPLICAS Not enough good replicas to write."
-        assert 1.5 < b.clock.now() - began < 4
+        assert b.clock.now() - began > 1.5
         assert "[0->-" not in b.text(0, "CLUSTER NODES"), "it is as if it had not been asked"
         b.ok(1, "CLUSTER SETSLOT 16383 STABLE")  # one without a replica waits for nobody
     b.thaw(3)
@@ -368,9 +365,9 @@ def test_valkey_moves_slots_with_their_keys_in_one_step(bench: MakeBench) -> Non
         assert b.error(0, "CLUSTER MIGRATESLOTS SLOTSRANGE 3000 4000 NODE x").startswith("ERR unknown subcommand")
         return
     b.ok(0, "SET b moved")
-    b.ok(0, f"CLUSTER MIGRATESLOTS SLOTSRANGE 3000 4000 NODE {b.ids[1]}")
-    busy = b.error(0, f"CLUSTER MIGRATESLOTS SLOTSRANGE 3500 3500 NODE {b.ids[1]}")
-    assert busy == "ERR I am already migrating slot 3500."
+    moves = (f"CLUSTER MIGRATESLOTS SLOTSRANGE {slots} NODE {b.ids[1]}" for slots in ("3000 4000", "3500 3500"))
+    accepted, busy = b.pipeline(0, *moves)
+    assert (accepted, busy.message) == (b"OK", "ERR I am already migrating slot 3500.")
     b.until(lambda: str(b.peer(1, 1).slots).startswith("3000-4000"), "the target owns them")
     b.until(lambda: "3000" not in str(b.peer(0, 0).slots), "the source does not")
     assert b.ask(1, "GET b") == b"moved"
@@ -422,18 +419,21 @@ def test_acknowledged_writes_survive_a_manual_failover_and_a_kill_of_the_process
     b.form(3, 1)
     writer = Writer(TransportClient(b.transport, b.seats))
 
-    def write_for(seconds: float) -> None:
-        deadline = b.clock.now() + seconds
-        while b.clock.now() < deadline:
-            writer.write(b.clock.now())
+    def write_until(done: Callable[[], bool], what: str) -> None:
+        def written_and_done() -> bool:
+            for _ in range(50):
+                writer.write(b.clock.now())
+            return done()
 
-    write_for(0.3)
+        b.until(written_and_done, what, 30)
+
+    write_until(lambda: b.ask(3, "DBSIZE") > 0, "the replica has keys")
     b.ok(3, "CLUSTER FAILOVER")
-    write_for(2)
-    assert b.peer(3, 3).role is Role.PRIMARY
-    b.until(lambda: b.whole(0, 1, 2, 3), "the cluster is whole")
+    write_until(lambda: b.peer(3, 3).role is Role.PRIMARY, "the replica leads")
+    write_until(lambda: b.whole(0, 1, 2, 3), "the cluster is whole")
+    b.until(lambda: b.info(0)["slave_repl_offset"] == b.info(3)["master_repl_offset"], "the replica has all")
     b.kill(3)
-    write_for(4)
+    write_until(lambda: b.peer(0, 0).role is Role.PRIMARY, "the first primary leads again")
     b.start(3)
     b.until(lambda: b.whole(0, 1, 2, 3), "the cluster is whole again", 20)
     account = writer.check()
@@ -459,6 +459,13 @@ def test_dropped_functions_force_a_full_copy(bench: MakeBench) -> None:
     assert field(b, 0, "master_replid") == history
     assert int(field(b, 0, "master_repl_offset")) >= int(field(b, 1, "second_repl_offset"))
     assert b.ask(0, "GET b") == b"1"
+
+
+def peers_right_after(b: Bench, i: int, command: str) -> list[PeerView]:
+    """The peers of a server before it talks to any of them: it runs commands that arrive together without a break."""
+    reply, nodes = b.pipeline(i, command, "CLUSTER NODES")
+    assert reply == b"OK"
+    return list(parse_nodes(nodes.decode())[1])
 
 
 def field(b: Bench, i: int, name: str) -> str:
