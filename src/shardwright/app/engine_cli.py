@@ -11,9 +11,10 @@ import subprocess
 from collections.abc import Callable, Iterable, Sequence
 
 from shardwright.adapters.logged_in_socket import LoggedInSocket
+from shardwright.app.chosen_seats import choose_one
 from shardwright.app.connect import outside_endpoints
 from shardwright.app.session import Session
-from shardwright.errors import ObservationError, PlanError
+from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Silence, refusal_of
@@ -31,22 +32,8 @@ def split_server(seats: Sequence[Seat], words: Sequence[str]) -> tuple[Seat, tup
         PlanError: ``seat-unknown``: the first word looks like the name of a server, but no server has it.
     """
     if words and (re.search(r"[:\d-]", words[0]) or any(seat.host == words[0] for seat in seats)):
-        return _named(seats, words[0]), tuple(words[1:])
+        return choose_one(seats, words[0]), tuple(words[1:])
     return seats[0], tuple(words)
-
-
-def _named(seats: Sequence[Seat], name: str) -> Seat:
-    """Return the seat with this name, or the only seat on the host with this name.
-
-    Raises:
-        PlanError: ``seat-unknown``.
-    """
-    found = [seat for seat in seats if seat.name == name] or [seat for seat in seats if seat.host == name]
-    if len(found) == 1:
-        return found[0]
-    wanted = "servers of it are" if found else "the servers are"
-    known = ", ".join(seat.name for seat in found or seats)
-    raise PlanError("seat-unknown", f"{name} is not the name of one server; {wanted} {known}", hint="name one of these")
 
 
 def run_cli(
