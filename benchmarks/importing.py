@@ -1,9 +1,9 @@
 """Measures imports against `valkey-cli --cluster import`, the pause of writes at a cut-over, and our own memory.
 
-    python -m benchmarks.importing [--keys 1000000] [--times 10] [--rounds 1] [--keep]
+    python -m benchmarks.importing [--keys 1000000] [--large] [--rounds 1] [--keep]
 
 The source is one server, and the target a cluster of three shards without replicas, all on loopback. The run needs about
-600 bytes of memory for each of `--keys` x `--times` keys, and 130 bytes in TMPDIR.
+600 bytes of memory for each key, and 130 bytes in TMPDIR.
 """
 
 from __future__ import annotations
@@ -56,29 +56,27 @@ class Results:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keys", type=int, default=1_000_000)
-    parser.add_argument("--times", type=int, default=10, help="then measure with so many times the keys; 0: don't")
+    parser.add_argument("--large", action="store_true", help="ten times the keys, only from Valkey, and no rival")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    begun, results = load(), {options.keys: Results()}
+    begun, results = load(), Results()
+    keys, section = (10 * options.keys, "importing-large") if options.large else (options.keys, "importing")
     with tempfile.TemporaryDirectory() as name, lab(Path(name), 3, replicas=0) as made:
         directory, valkey = Path(name), bundled_binary()
         spec = SPEC.format(engine="valkey", ports=made.ports).replace('["3600 1"]', "[]")
         (directory / "cluster.yml").write_text(f"{spec}replicas: 0\n", "utf-8")
         timed(SHARDWRIGHT, "apply", name, "--reports", f"{name}/reports")
         for _ in range(options.rounds):
-            for program in (valkey, release("redis", "8.8")):
-                measure(made, directory, program, options.keys, results[options.keys], rival=program == valkey)
-        if options.times > 1:
-            more = options.keys * options.times
-            measure(made, directory, valkey, more, results.setdefault(more, Results()), rival=False)
+            measure(made, directory, valkey, keys, results, rival=not options.large)
+            if not options.large:
+                measure(made, directory, release("redis", "8.8"), keys, results, rival=False)
     heads = ["keys", "command", "seconds", "keys/s", "times as fast", "writes paused, s", "our peak memory, MB"]
-    rows = [row for keys, figures in results.items() for row in rows_of(keys, figures)]
-    text = f"{options.rounds} rounds; load {begun} at the start.\n\n{table(heads, rows)}"
+    text = f"Rounds: {options.rounds}. Load at the start: {begun}.\n\n{table(heads, [*rows_of(keys, results)])}"
     print(text)
     if options.keep:
-        save("importing", {"load": begun, **vars(options), "figures": {keys: vars(r) for keys, r in results.items()}})
-        write_section("importing", text)
+        save(section, {"load": begun, "keys": keys, "rounds": options.rounds, "figures": vars(results)})
+        write_section(section, text)
 
 
 def rows_of(keys: int, results: Results) -> Iterator[list[str]]:

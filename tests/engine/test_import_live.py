@@ -426,6 +426,18 @@ def test_a_password_in_the_url_is_refused_and_goes_into_a_file(source, into) -> 
 
 
 @long
+def test_a_source_that_outruns_the_import_is_not_fenced(source, into) -> None:
+    values = {f"hot:{n}": random.Random(n).randbytes(10_000) for n in range(350)}
+    source.mset(values)
+    command = into.imports(url_of(source), *CUT_OVER, "--bandwidth", "100kb")
+    while command.process.poll() is None:
+        source.mset(values)  # a fence would fail this
+        time.sleep(0.1)
+    assert "[import-behind]" in command.ends(5)
+    assert (takes_writes(source), into.is_marked()) == (True, True)
+
+
+@long
 def test_following_has_a_limit_and_the_hint_cuts_over(source, into) -> None:
     printed = into.imports(url_of(source), "--follow", 1).ends(5)
     assert into.is_marked()

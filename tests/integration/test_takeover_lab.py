@@ -22,6 +22,15 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
 ALONE = ("deploy", ".", "--allow", "take-over,restarts-without-replica")
 KEYS = {f"old:{number}": str(number) for number in range(500)}
 LIMIT = 300.0
+UNFINISHED = """
+- hosts: all
+  gather_facts: false
+  tasks:
+    - shardwright.deploy.inspect_host: {spec: cluster.yml, allow: [take-over, restarts-without-replica]}
+      register: looked
+    - shardwright.deploy.save_nodes_conf: {spec: cluster.yml, looked: "{{ looked }}", formed: {restart: true}}
+"""
+"""A play that reaches the end of the role `cluster` while the old server still runs."""
 
 
 def words(result: Result) -> str:
@@ -158,9 +167,15 @@ def primary_of(servers: list[Old], sentinels: list[Old]) -> Old | None:
     return None
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("set_up", [debian_with_sentinels, role_with_sentinels])
-def test_sentinels_keep_their_ids_and_go_back(lab: Lab, tmp_path: Path, set_up: Callable) -> None:
+@pytest.mark.parametrize(
+    ("set_up", "goes_back"),
+    [
+        (debian_with_sentinels, False),
+        pytest.param(debian_with_sentinels, True, marks=pytest.mark.long),
+        pytest.param(role_with_sentinels, True, marks=pytest.mark.long),
+    ],
+)
+def test_sentinels_keep_their_ids_and_all_writes(lab: Lab, tmp_path: Path, set_up: Callable, goes_back: bool) -> None:
     servers, sentinels = set_up(lab.fresh(3))
     wait_for(lambda: primary_of(servers, sentinels), limit=LIMIT)
     ids = [sentinel.client.execute_command("SENTINEL MYID") for sentinel in sentinels]
@@ -169,15 +184,18 @@ def test_sentinels_keep_their_ids_and_go_back(lab: Lab, tmp_path: Path, set_up: 
     with writing(26379, PASSWORD, host=sentinels[0].host.address, name="cache") as told:
         done = made.shardwright("deploy", ".", "--allow", "take-over", timeout=600)
     assert done.code == 0, done
-    print(f"\ntakeover with Sentinels: {told.gap:.2f} s without an acknowledged write; failed: {told.failed}")
     # The failover closes the writer's connection, and this client never repeats a command.
     assert [failure for failure in told.failed if "ConnectionError" not in failure] == told.misread == []
+    print(f"\ntakeover with Sentinels: {told.gap:.2f} s without an acknowledged write; failed: {told.failed}")
     assert_taken_over([*servers, *sentinels])
     assert [sentinel.client.execute_command("SENTINEL MYID") for sentinel in sentinels] == ids
-    assert (again := made.shardwright("deploy", ".")).changed_nothing, again
-
+    wait_for(lambda: primary_of(servers, sentinels), limit=LIMIT)
     primary = primary_of(servers, sentinels)
-    assert primary is not None
+    assert primary.client.mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+    if not goes_back:
+        return
+
+    assert (again := made.shardwright("deploy", ".")).changed_nothing, again
     primary.client.mset(KEYS)
     for old in [*sorted(servers, key=lambda server: server == primary), *sentinels]:
         old.give_back()
@@ -315,6 +333,9 @@ def test_a_server_without_a_service_and_one_that_cron_has_started(lab: Lab, tmp_
     wait_for(lambda: not old.answers())
     old.host.ssh(f"sudo -u redis {start}")
     wait_for(old.answers)
+    (tmp_path / "unfinished.yml").write_text(UNFINISHED)
+    unfinished = made.play(playbook="unfinished.yml")
+    assert (unfinished.code != 0, "takeover-incomplete" in words(unfinished)) == (True, True), unfinished
     allow = json.dumps({"shardwright_allow": ALONE[-1].split(",")})
     assert (done := made.play("--skip-tags", "storage", "-e", allow)).code == 0, done  # the roles host and cluster
     assert (is_ours(old), has_keys(old)) == (True, True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from shardwright.app.environment import Environment
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import missing_consent
@@ -45,7 +46,12 @@ def confirm(session: Session, access: HostAccess, host: HostInspection) -> Itera
     for instance in before:
         if instance not in left:
             session.notes.append(f"{instance.name} is taken over; the way back: sh {base_path(instance)}.give-back")
-    spares = session.environment.servers.spares
-    wanted = [i.name for i in left if session.request.restart and not i.seat.leaving and i.seat not in spares]
-    if error := incomplete(subject(host.spec), *host.blueprint_and_state, wanted):
+    if session.request.restart and (error := unfinished(session.environment, host)):
         yield error
+
+
+def unfinished(environment: Environment, host: HostInspection) -> ShardwrightError | None:
+    """The error if the host still has an old server that a deploy with restarts takes over; None if it has none."""
+    left, spares = awaiting_takeover(*host.blueprint_and_state), environment.servers.spares
+    wanted = [i.name for i in left if not i.seat.leaving and i.seat not in spares]
+    return incomplete(subject(host.spec), *host.blueprint_and_state, wanted)

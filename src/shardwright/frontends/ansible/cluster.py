@@ -66,7 +66,7 @@ def form(
             session, (preview,) if check else (partial(_prove_firewall, cluster, hosts), *deploy.APPLY)
         )
     changed = outcome.proof.changed if outcome.proof is not None else outcome.changed  # hosts report their own changes
-    return result_of(cluster, request, outcome) | {"changed": changed}
+    return result_of(cluster, request, outcome) | {"changed": changed, "restart": restart}
 
 
 def verify(cluster: PlayCluster, *, hosts: HostResults, reports: str = "reports", deep: bool = False) -> Result:

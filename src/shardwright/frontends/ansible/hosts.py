@@ -12,7 +12,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import asdict, replace
 from typing import Any
 
-from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies
+from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies, takeover
 from shardwright.app.hosts.configure_host import apply_changes as bringing
 from shardwright.app.hosts.configure_host import inspect_host
 from shardwright.app.hosts.hosts_over_ssh import hosts_platform
@@ -34,6 +34,7 @@ from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.platforms.hosts.state.older_engines import host_engine
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles
+from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.spec.model import HostSpec
 
 STAGES: Mapping[str, Stage] = {stage.name.lower(): stage for stage in Stage}
@@ -131,6 +132,7 @@ def look(
         "unkept": [i.name for i in blueprint.servers if not state.nodes_of(i.endpoint.port).same],
         "rewritten": [i.name for i in check_passwords.servers_with_new_config(blueprint, state)],
         "deferred": list(found.deferred),
+        "old_servers": [i.name for i in awaiting_takeover(blueprint, state)],
         "unused": [change.text for change in unused_certificates(blueprint, state)],
         "dns_names": [list(pair) for pair in state.dns_names],
         "saved_roles": dict(saved_roles(blueprint, state)),
@@ -201,15 +203,19 @@ def keep(
         looked: result of `look`. If all copies were current and the cluster did not change, the host is not contacted.
 
     Raises:
-        ShardwrightError: the host can't be inspected, or copying failed.
+        ShardwrightError: the host can't be inspected, still has a server that was to be taken over, or copying failed.
     """
     ids, changed = formed.get("nodes", {}), bool(formed.get("changed"))
     whole = formed.get("verdict") == Verdict.PROVED and all(f["code"] != "host-left-out" for f in formed["findings"])
     stale = bool(ids) and not (looked and not changed and looked.get("unkept") == [])
-    if not stale and not (whole and (not looked or looked.get("unused") or looked.get("unclosed"))):
+    taken_over = bool(formed.get("restart") and looked and looked.get("old_servers"))
+    untidy = whole and (not looked or looked.get("unused") or looked.get("unclosed"))
+    if not (stale or taken_over or untidy):
         return {"changed": False, "host": host.name, "done": []}
     task = _Task(cluster, host)
     task.look(needs_consent=False)
+    if taken_over and (error := takeover.unfinished(cluster.environment, task.inspection)):
+        raise error
     known = seats_by_name(cluster.environment.servers)
     who = {known[name]: str(node) for name, node in ids.items() if name in known}
     seen = task.inspection.blueprint_and_state

@@ -66,6 +66,10 @@ deferred:
   description: Servers whose persistence will change live, before their configuration file.
   returned: success
   type: list
+old_servers:
+  description: Servers that a deploy would take over. M(shardwright.deploy.save_nodes_conf) fails if one is left.
+  returned: success
+  type: list
 notes:
   description: Warnings, as code and text.
   returned: success
