@@ -9,8 +9,25 @@ from shardwright.frontends.pyinfra.verbs import (
     import_data,
     prune,
     remove,
+    restart,
     restore,
+    start,
+    stop,
     verify,
 )
 
-__all__ = ["Result", "backup", "cluster", "drift", "drill", "import_data", "prune", "remove", "restore", "verify"]
+__all__ = [
+    "Result",
+    "backup",
+    "cluster",
+    "drift",
+    "drill",
+    "import_data",
+    "prune",
+    "remove",
+    "restart",
+    "restore",
+    "start",
+    "stop",
+    "verify",
+]

@@ -15,7 +15,7 @@ from tests.kit.ansible_runs import Played
 from tests.kit.environments import CANARY, Result, client, logs_in
 from tests.kit.lab import Lab, LabHost
 from tests.kit.waiting import wait_for
-from tests.kit.writer import writing
+from tests.kit.writer import SINGLE, writing
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -167,6 +167,34 @@ def test_a_primary_hands_over_before_a_planned_stop(lab: Lab, made: Deployment, 
     assert SENTINEL in old.exec(["systemctl", "show", "-p", "After", SERVER]).stdout
     again = made.run()
     assert is_proved(again), again
+
+
+@pytest.mark.long
+def test_a_stop_of_all_outlasts_a_reboot_and_a_start_keeps_the_primary(lab: Lab, made: Deployment) -> None:
+    def states(question: str) -> set[str]:
+        units = ["systemctl", question, SERVER, SENTINEL, "shardwright-trial-haproxy@16379"]
+        return {word for host in made.hosts.values() for word in host.exec(units, check=False).stdout.split()}
+
+    primary = made.primary()
+    assert primary is not None
+    epoch = client(primary.address, 26379).sentinel_masters()["cache"]["config-epoch"]
+    with writing(6379, CANARY, primary.address, name=SINGLE) as told:
+        done = made.shardwright("stop", ".", "--allow", "stops-servers")
+    assert done.code == 0, done
+    lab.stop(primary.name)
+    lab.start(primary.name)
+    assert (states("is-active"), states("is-enabled")) == ({"inactive"}, {"disabled"})
+
+    assert is_proved(done := made.shardwright("start", ".")), done
+    assert (states("is-active"), states("is-enabled")) == ({"active"}, {"enabled"})
+    assert (made.primary(), client(primary.address, 26379).sentinel_masters()["cache"]["config-epoch"]) == (
+        primary,
+        epoch,
+    )
+    assert client(primary.address, 6379).mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
+    assert is_proved(done := made.shardwright("restart", ".", primary.name)), done
+    assert made.primary() != primary
+    assert made.run().changed_nothing
 
 
 @pytest.mark.long

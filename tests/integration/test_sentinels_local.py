@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -413,6 +414,36 @@ def test_a_drill_kills_the_primary_and_leaves_all_as_it_was(deployed: Deployment
     assert "fail over from" in str(report["run"]["steps"])
     assert deployed.primary() == old
     assert [*deployed.at(old).scan_iter("shardwright:drill:*")] == []
+
+
+def test_a_stop_and_a_start_of_all_keep_the_primary_and_every_write(deployed: Deployment) -> None:
+    def elections() -> list[object]:
+        files = (deployed.base.glob(f"data/**/{port + 20_000}/started.conf") for port in deployed.ports)
+        return [re.findall(r"sentinel (?:current-epoch|monitor) .*", next(file).read_text()) for file in files]
+
+    wait_for(deployed.primary, limit=LIMIT)
+    primary, before = deployed.primary(), elections()
+    offset = deployed.at(primary).info()["master_repl_offset"]
+    with writing([port + 20_000 for port in deployed.ports], CANARY, name="cache") as told:
+        wait_for(lambda: deployed.at(primary).info()["master_repl_offset"] > offset + 2000)
+        stopped = deployed.shardwright("stop", ".", "--allow", "stops-servers")
+    assert stopped.code == 0, stopped
+    assert is_proved(started := deployed.shardwright("start", ".")), started
+    assert (deployed.primary(), elections()) == (primary, before)
+    assert deployed.at(primary).mget([*told.acknowledged]) == [*told.acknowledged.values()]
+
+
+@pytest.mark.long
+def test_a_restart_of_the_host_restarts_its_servers_and_sentinels(deployed: Deployment) -> None:
+    def processes() -> set[str]:
+        return {deployed.at(port + distance).info()["run_id"] for port in deployed.ports for distance in (0, 20_000)}
+
+    before = processes()
+    with writing([port + 20_000 for port in deployed.ports], CANARY, name="cache") as told:
+        done = deployed.shardwright("restart", ".", "here")
+    assert is_proved(done), done
+    assert not before & processes()
+    assert deployed.at(deployed.primary()).mget([*told.acknowledged]) == [*told.acknowledged.values()]
 
 
 def test_the_primary_is_moved_as_asked(deployed: Deployment) -> None:

@@ -87,6 +87,7 @@ class Request:
     source_ca: Path | None = None
     source_cert: Path | None = None
     source_key: Path | None = None
+    servers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +131,14 @@ def _sources(name: str, value: object) -> tuple[str, ...]:
     return items
 
 
+def _servers(name: str, value: object) -> tuple[str, ...]:
+    items = value if isinstance(value, list | tuple) else str(value).split(",")
+    names = tuple(str(item).strip() for item in items)
+    if not names or not all(names):  # an unset variable of the shell must not mean all servers
+        raise PlanError("option-refused", f"one of the {name} is empty", hint="name each one; for all, name none")
+    return names
+
+
 def _bandwidth(_: str, value: object) -> float:
     return read_bandwidth(str(value))
 
@@ -163,6 +172,7 @@ OPTIONS: Mapping[str, Option] = {
         read_switch, "", "Spread primaries evenly over zones, racks and hosts, by manual failovers."
     ),
     "primary": Option(_text, "SERVER", "With Sentinels: make this server the primary, by a planned failover."),
+    "servers": Option(_servers, "SERVER", "Only these servers, Sentinels or hosts. Default: all."),
     "bandwidth": Option(_bandwidth, "SIZE", "Limit for the data that is moved, in bytes per second: 50mb."),
     "apt_lock_wait": Option(read_seconds, "SECONDS", "Wait so long while another process installs packages."),
     "from_backup": Option(_place, "DIR", "Restore this backup, or the newest one in this directory."),
@@ -217,6 +227,9 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
     Command.PRUNE: ("keep", "reports"),
     Command.DRILL: ("drill", "drill_target", "confirm_drill", "reports"),
     Command.REMOUNT: ("allow", "reports"),
+    Command.RESTART: ("servers", "allow", "rebalance_primaries", "reports"),
+    Command.STOP: ("allow", "reports"),
+    Command.START: ("reports",),
     Command.BACKUP: (
         *("to", "keep", "resume", "recipients", "signing_key", "group", "copy_to", "via", "keep_copies", "partial"),
         *("bandwidth", "server", "reports"),

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from shardwright.platforms.hosts.control.connections import Connections
 
 _INSTALLS = (Command.DEPLOY, Command.PLAN)
-_NEEDS_HOSTS = (*_INSTALLS, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
+_POWER = (Command.RESTART, Command.STOP, Command.START)
+_NEEDS_HOSTS = (*_INSTALLS, *_POWER, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
 """Verbs that fail without a login on the hosts. The others can do with the servers alone."""
 _LOCKS = (Command.DEPLOY, Command.APPLY, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
 _COPIES = (Command.BACKUP, Command.RESTORE, Command.IMPORT)
@@ -182,6 +183,18 @@ def stages_of(request: Request) -> tuple[Stage, ...]:
             from shardwright.app.drill import announce, drill
 
             return (_look, announce) if request.dry else (deploy.take_lock, _look, drill)
+        case Command.RESTART:
+            from shardwright.app.power.restart import preview_restart, restart
+
+            return (_look, preview_restart) if request.dry else (deploy.take_lock, _look, restart)
+        case Command.STOP:
+            from shardwright.app.power.stop import stop
+
+            return (_look, stop) if request.dry else (deploy.take_lock, _look, stop)
+        case Command.START:
+            from shardwright.app.power.start import start
+
+            return (_look, start) if request.dry else (deploy.take_lock, _look, start)
         case Command.REMOUNT:
             from shardwright.app.hosts.remount import preview_remount, remount
 
@@ -264,6 +277,8 @@ def _check(environment: Environment, request: Request, front_end: FrontEnd) -> N
     check_confirmations(request, environment.spec)
     if request.from_backup is not None and front_end.hosts is not None:
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
+    if request.command in (Command.STOP, Command.START) and front_end.hosts is not None:
+        raise PlanError("option-refused", f"{request.command} needs all hosts", hint="leave out --limit and --exclude")
     local = any(host.connect == "@local" for host in environment.spec.hosts)
     if local and request.command in _NEEDS_HOSTS and system() != "Linux":
         text = f"cluster.yml puts servers on this machine, which is {system()}; servers need Linux"
@@ -291,7 +306,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
         return
     command, environment = request.command, _with_ca(environment, request)
     needs_hosts = command in _NEEDS_HOSTS or request.with_hosts
-    lock = not request.dry and command in (*_LOCKS, *_COPIES)
+    lock = not request.dry and command in (*_LOCKS, *_POWER, *_COPIES)
     if environment.spec.kubernetes is not None:
         from shardwright.app.kubernetes.site import open_pods
 

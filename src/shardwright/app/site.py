@@ -6,6 +6,7 @@ too, so sites are in `app`: `hosts.site` and `kubernetes.site`.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
@@ -55,3 +56,38 @@ class Site(Protocol):
 
     def remove(self, session: Session) -> None:
         """Remove what was deployed, as the request says. Adds to the session's notes what stays."""
+
+    def power(self, session: Session) -> Power:
+        """What stops and starts the whole deployment. Call `look` first."""
+
+
+class Power(Protocol):
+    """Stops and starts the processes of a deployment. A dry run adds to the session's notes instead.
+
+    Each method may raise `ShardwrightError`. `title` names the phase.
+    """
+
+    @property
+    def sentinels_stay(self) -> bool:
+        """Whether Sentinels can only stop together with their servers."""
+
+    def is_server(self, seat: Seat) -> bool:
+        """Whether the process at this seat holds data."""
+
+    def running(self) -> Sequence[Seat]:
+        """All processes that the platform runs now, or is starting or stopping."""
+
+    def ending(self) -> Collection[Seat]:
+        """Those of them that an earlier run has already told to stop."""
+
+    def stop(self, title: str, seats: Collection[Seat], *, last: bool = False) -> None:
+        """Stop these processes until somebody starts them, and wait for their end. `last`: no others are left."""
+
+    def start_order(self) -> Iterable[tuple[str, Sequence[Seat]]]:
+        """The phases of a start, each with its title and its processes."""
+
+    def start(self, title: str, seats: Collection[Seat]) -> None:
+        """Start these processes, and wait until they run. They may still be loading their data."""
+
+    def end_stop(self) -> None:
+        """Undo whatever else a stop has left."""

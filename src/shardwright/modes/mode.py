@@ -182,6 +182,12 @@ class Mode(Protocol):
             ApplyError: a failover was refused, or did not end.
         """
 
+    def await_ready(self, context: RunContext) -> None:
+        """Wait until servers that have just started know each other, and replicas have their copies. Changes nothing.
+
+        If time runs out, it raises nothing: a verification says what is missing.
+        """
+
     def status(self, context: RunContext) -> Report:
         """Check the servers once, without any write."""
 

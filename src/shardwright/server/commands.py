@@ -26,6 +26,7 @@ FLUSH_FUNCTIONS: Command = ("FUNCTION", "FLUSH", "SYNC")
 LIST_FUNCTIONS: Command = ("FUNCTION", "LIST", "WITHCODE")
 """Changes nothing. `server.function_libraries` parses the reply."""
 
+RELEASE_WRITES: Command = ("CLIENT", "UNPAUSE")
 REWRITE_CONFIGURATION: Command = ("CONFIG", "REWRITE")
 START_REPLICATION = "PSYNC"
 WHOLE_DATABASES = ("FLUSHALL", "FLUSHDB", "SWAPDB")
@@ -33,6 +34,11 @@ WHOLE_DATABASES = ("FLUSHALL", "FLUSHDB", "SWAPDB")
 
 CERTIFICATE_FILES: Command = ("CONFIG", "GET", "tls-cert-file", "tls-key-file")
 """Changes nothing. Pass the reply to `load_certificate`."""
+
+
+def hold_writes(milliseconds: int) -> Command:
+    """Pause the writes of all clients for this time. They wait, and get no error."""
+    return ("CLIENT", "PAUSE", milliseconds, "WRITE")
 
 
 def load_certificate(files: Reply) -> Command:

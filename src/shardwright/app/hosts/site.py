@@ -60,6 +60,7 @@ from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
     from shardwright.app.run import FrontEnd
+    from shardwright.app.site import Power
     from shardwright.platforms.hosts.control.seed_files import SeedFiles
 
 SUPPLIABLE = frozenset(
@@ -330,6 +331,12 @@ class HostSite:
             for host in self.included:
                 left = leftovers(*host.blueprint_and_state, with_data=with_data, removed=bool(host.changes))
                 session.notes += [f"{host.spec.name}: {text}" for text in left]
+
+    def power(self, session: Session) -> Power:
+        """See `Site.power`."""
+        from shardwright.app.hosts.power import HostPower  # most runs don't need its imports
+
+        return HostPower(self, session)
 
     def _removal_refusals(self, session: Session, host: HostInspection) -> Iterable[ShardwrightError]:
         if errors := removal_refusals(host.spec, *host.blueprint_and_state):

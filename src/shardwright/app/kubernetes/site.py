@@ -38,9 +38,10 @@ from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
+    from shardwright.app.site import Power
     from shardwright.platforms.hosts.control.connections import Connections
 
-_ASK_FOR_RESTARTS = (Command.DEPLOY, Command.PLAN, Command.BACKUP, Command.RESTORE, Command.IMPORT)
+_ASK_FOR_RESTARTS = (Command.DEPLOY, Command.PLAN, Command.BACKUP, Command.RESTORE, Command.IMPORT, Command.RESTART)
 
 
 @contextmanager
@@ -207,6 +208,12 @@ class PodSite:
             )
         else:
             session.notes.append(f"Volumes and their data stay; to delete them: --data confirm_data={name}")
+
+    def power(self, session: Session) -> Power:
+        """See `Site.power`."""
+        from shardwright.app.kubernetes.power import PodPower  # most runs don't need its imports
+
+        return PodPower(self.platform, session)
 
     def _require_consent(self, session: Session) -> None:
         spec, running = session.environment.spec, self.platform.running()

@@ -20,6 +20,7 @@ from shardwright.frontends.cli.image import image
 from shardwright.frontends.cli.import_data import import_data
 from shardwright.frontends.cli.init import init
 from shardwright.frontends.cli.ledger import ledger
+from shardwright.frontends.cli.power import restart, start, stop
 from shardwright.frontends.cli.reconcile import reconcile
 from shardwright.frontends.cli.render_and_adopt import adopt, render
 from shardwright.frontends.cli.schema import schema
@@ -31,6 +32,7 @@ from shardwright.report.closed_pipe import outlive_readers
 _GROUPS: dict[str, tuple[click.Command, ...]] = {
     "Start": (init, adopt, import_data, schema),
     "Change a cluster": (plan, deploy, apply, reconcile, remove, prune),
+    "Stop and start": (restart, stop, start),
     "Check a cluster": (status, verify, drift, drill, storage),
     "Use a cluster": (connect, cli, targets),
     "Back up": (backup, restore),

@@ -180,6 +180,31 @@ def drill(
     return _call(Command.DRILL, spec, locals(), arguments)
 
 
+def restart(
+    spec: Spec = None,
+    *,
+    servers: str | Sequence[str] | None = None,
+    allow: Consents = None,
+    rebalance_primaries: bool | None = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Restart all servers one after the other, or those that `servers` names, and prove the cluster."""
+    return _call(Command.RESTART, spec, locals(), arguments)
+
+
+def stop(
+    spec: Spec = None, *, allow: Consents = None, reports: PathLike | None = None, **arguments: Unpack[GlobalArguments]
+) -> Result:
+    """Stop all servers, without a failover and without losing a write. It needs the consent ``stops-servers``."""
+    return _call(Command.STOP, spec, locals(), arguments)
+
+
+def start(spec: Spec = None, *, reports: PathLike | None = None, **arguments: Unpack[GlobalArguments]) -> Result:
+    """Start stopped servers with the same primaries, and prove the cluster. Changes no configuration."""
+    return _call(Command.START, spec, locals(), arguments)
+
+
 def backup(
     spec: Spec = None,
     *,

@@ -145,6 +145,12 @@ class ClusterMode:
 
         return hand_over(self.topology, context, leaving, dry=dry)
 
+    def await_ready(self, context: RunContext) -> None:
+        """See `Mode.await_ready`."""
+        from shardwright.modes.cluster.control.run import await_ready
+
+        await_ready(self.topology, context)
+
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""
         from shardwright.modes.cluster.control.run import look_logged_in

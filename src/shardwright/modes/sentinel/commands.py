@@ -16,11 +16,10 @@ from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.accounts import hash_of
-from shardwright.server.commands import RESET_STATISTICS, acl_set_user, config_set, config_set_all
+from shardwright.server.commands import RELEASE_WRITES, RESET_STATISTICS, acl_set_user, config_set, config_set_all
 from shardwright.server.logins import admit_commands
 from shardwright.spec.model import Security
 
-RELEASE_WRITES: Command = ("CLIENT", "UNPAUSE")
 REPORT_OFFSET: tuple[Command, ...] = (("REPLCONF", "GETACK", "*"), ("UNSUBSCRIBE", "a", "b"))
 """Makes a replica report its offset now. GETACK has no reply, so UNSUBSCRIBE supplies two: one for each command."""
 SAVE_USERS: Command = ("SENTINEL", "FLUSHCONFIG")
@@ -89,11 +88,6 @@ def fail_over(name: str, *, coordinated: bool) -> Command:
     With `coordinated`, the primary takes part, so that no write is lost.
     """
     return ("SENTINEL", "FAILOVER", name, *(["COORDINATED"] if coordinated else []))
-
-
-def hold_writes(milliseconds: int) -> Command:
-    """Pause the writes of all clients for this time. They wait, and get no error."""
-    return ("CLIENT", "PAUSE", milliseconds, "WRITE")
 
 
 def step_down(successor: Seat, addresses: Addresses) -> tuple[Command, ...]:

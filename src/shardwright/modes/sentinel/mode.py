@@ -126,6 +126,10 @@ class SentinelMode:
 
         return hand_over(self.topology, context, leaving, dry=dry)
 
+    def await_ready(self, context: RunContext) -> None:
+        """See `Mode.await_ready`."""
+        run.await_ready(self.topology, context)
+
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""
         return verify(self.topology, observe(self.topology, context.transport))

@@ -16,9 +16,9 @@ from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.canary_keys import check_canaries
-from shardwright.modes.cluster.control.converge import Outcome, converge
+from shardwright.modes.cluster.control.converge import LOADING_LIMIT, Outcome, await_views, converge
 from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
-from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
+from shardwright.modes.cluster.control.observe import read_fitted_state, read_state, refit
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.cluster.control.search_indexes import index_hazards
@@ -244,6 +244,24 @@ def wait_until_whole(topology: Topology, state: ClusterState, context: RunContex
     phase = Phase("wait for all nodes", (), Until.WHOLE, limit)
     waited = PhaseWait(topology, context).wait(phase, state, lambda: False)
     return waited.state or read_state(topology, context.transport)
+
+
+def await_ready(topology: Topology, context: RunContext) -> None:
+    """See `Mode.await_ready`. Unlike `wait_until_whole`, it sends no repairs, and it outlasts full copies."""
+    clock = context.clock
+    topology, state = refit(topology, await_views(topology, context), context.transport)
+    started = copied = clock.now()
+    while unmet := not_whole(topology, state):
+        loading = any(silence.reason == "loading" for silence in state.silences.values())
+        if loading or any(view.syncing or view.loading for view in state.views.values()):
+            copied = clock.now()
+        waited = clock.now() - started
+        if waited > LOADING_LIMIT or clock.now() - copied > WHOLE_LIMIT + failed_flag_limit(topology):
+            return
+        seat, lack = next(iter(unmet.items()))
+        context.progress(ProgressEvent(Moment.WAITING, "wait for all nodes", f"{seat}: {lack}"))
+        clock.sleep(min(0.1 + waited / 10, 1.0))
+        state = read_state(topology, context.transport)
 
 
 def _check_forgotten(

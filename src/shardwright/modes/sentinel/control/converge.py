@@ -150,6 +150,16 @@ def await_contact(phase: str, copying: float, topology: Topology, context: RunCo
     return _wait(phase, lambda state: (incomplete(topology, state), CONTACT_LIMIT), topology, context)[0]
 
 
+def await_copies(topology: Topology, context: RunContext) -> None:
+    """Wait as long as a replica is receiving a full copy. One that is only trying to connect gets `CONTACT_LIMIT`."""
+
+    def copying(state: State) -> tuple[str, float]:
+        active = any(view.syncing or view.loading for view in state.servers.values())
+        return unlinked(state), LOADING_LIMIT if active else CONTACT_LIMIT
+
+    _wait("replicas", copying, topology, context)
+
+
 def _wait(
     phase: str, waiting: Callable[[State], tuple[str, float]], topology: Topology, context: RunContext
 ) -> tuple[State, str]:

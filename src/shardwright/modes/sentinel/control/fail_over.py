@@ -15,11 +15,12 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import RELEASE_WRITES, REPORT_OFFSET, fail_over, hold_writes, step_down
+from shardwright.modes.sentinel.commands import REPORT_OFFSET, fail_over, step_down
 from shardwright.modes.sentinel.parsing import parse_known
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
+from shardwright.server.commands import RELEASE_WRITES, hold_writes
 from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
 
 TIMEOUT = 2.0

@@ -45,6 +45,8 @@ class RestartNeeds(shared.RestartNeeds):
         """Why a Sentinel needs a restart. It can't change certificates and CAs live."""
         if (reasons := reasons_by_binary(topology, view, start)) or not is_same_process(start, view):
             return reasons
+        if start.reason:
+            return (start.reason,)
         if seat in self.old_certificates:
             return NEW_CERTIFICATE
         return NEW_TLS if start.rewritten and "tls-port" in start.lines else ()

@@ -21,7 +21,13 @@ from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
 from shardwright.modes.sentinel.control.check_passwords import check_passwords
 from shardwright.modes.sentinel.control.check_proxies import await_proxies, check_proxies
-from shardwright.modes.sentinel.control.converge import converge
+from shardwright.modes.sentinel.control.converge import (
+    CONTACT_LIMIT,
+    await_contact,
+    await_copies,
+    await_settled,
+    converge,
+)
 from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import outdated_by_view, restart_needs
 from shardwright.modes.sentinel.control.single_writer import try_writes
@@ -177,6 +183,13 @@ def _retire(topology: Topology, state: State, context: RunContext, reviewed: Col
     sentinel_passwords.retire(topology, context, rotation)
     with context.recording_rotation():
         rotation.retire(topology.all_servers, context.progress, read=reviewed)
+
+
+def await_ready(topology: Topology, context: RunContext) -> None:
+    """See `Mode.await_ready`."""
+    await_settled(topology, context)
+    await_copies(topology, context)
+    await_proxies(topology, await_contact("replicas", CONTACT_LIMIT, topology, context), context)
 
 
 def verify_only(

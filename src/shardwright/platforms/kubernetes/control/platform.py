@@ -44,6 +44,7 @@ from shardwright.platforms.kubernetes.control.stale_containers import (
     stale_containers,
     stopped_sidecars,
 )
+from shardwright.platforms.kubernetes.control.stopped_sets import refuse_stopped
 from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
 from shardwright.platforms.kubernetes.control.try_modules import end_trial, try_modules
 from shardwright.platforms.kubernetes.control.unreached_data import data_not_reached, pods_with_data
@@ -194,7 +195,7 @@ class KubernetesPlatform:
         stale = partial(stale_containers, self.api, self.spec, [process.name for process in self.processes])
         return PodSupervisor(
             self.api,
-            self._wait,
+            self.wait,
             self.spec.name,
             image,
             text,
@@ -246,6 +247,7 @@ class KubernetesPlatform:
         """See `Platform.seats`."""
         pods = read_pods(self.api, self.spec.name)
         if not pods:
+            refuse_stopped(self.api, self.spec.name)
             text = f"namespace {self.api.namespace} has no pods of cluster {self.spec.name}"
             raise ObservationError("pods-missing", text, hint=f"shardwright deploy {ENVIRONMENT}  makes them")
         if self._awaited:
@@ -329,7 +331,7 @@ class KubernetesPlatform:
     def unreached_data(self) -> PlanError | None:
         """See `Platform.unreached_data`."""
         names = pods_with_data(self.spec.name, read_claims(self.api, self.spec))
-        return data_not_reached(names, read_pods(self.api, self.spec.name), self._wait)
+        return data_not_reached(names, read_pods(self.api, self.spec.name), self.wait)
 
     def client_findings(self, report: Report, *, wait: bool) -> Iterable[Finding]:
         """See `Platform.client_findings`. Checks that the pods are Ready and have room, and the Service."""
@@ -359,7 +361,7 @@ class KubernetesPlatform:
 
     def _failing(self) -> Iterable[Finding]:
         """The pods that do not run. A deploy has waited for all of them."""
-        return () if self.creates_pods else failing_pods(self.api, self._wait, self.spec.name, self._pod_names)
+        return () if self.creates_pods else failing_pods(self.api, self.wait, self.spec.name, self._pod_names)
 
     @property
     def _pod_names(self) -> list[str]:
@@ -368,6 +370,10 @@ class KubernetesPlatform:
     def changes(self) -> Iterable[tuple[str, str]]:
         """See `Platform.changes`."""
         return ((self.api.namespace, str(change)) for change in self._written)
+
+    def note_change(self, text: str) -> None:
+        """Add a change to `changes`."""
+        self._written.append(text)
 
     def warnings(self, report: Report | None) -> Iterable[str]:  # noqa: ARG002 - as the seam has it
         """See `Platform.warnings`."""
@@ -388,10 +394,12 @@ class KubernetesPlatform:
 
     def fault(self, target: DrillTarget, seconds: float) -> Fault:  # noqa: ARG002 - as the seam has it
         """See `Platform.fault`. Deletes the target's pods by force."""
-        return PodFault(self.api, self._wait, self.spec.name, target, self._written.append)
+        return PodFault(self.api, self.wait, self.spec.name, target, self._written.append)
 
     @property
-    def _wait(self) -> PodWait:
+    def wait(self) -> PodWait:
+        """Waits for the pods, and reports the progress."""
+
         def tell(detail: str, done: int, total: int) -> None:
             self.progress(ProgressEvent(Moment.WAITING, "pods", detail, done, total))
 
@@ -408,6 +416,7 @@ class KubernetesPlatform:
         Raises:
             ShardwrightError: the deploy is refused, or the API server rejects a request.
         """
+        refuse_stopped(self.api, self.spec.name)
         pods = read_pods(self.api, self.spec.name)
         claims = read_claims(self.api, self.spec)
         refuse_other_mode(self.spec, claims)
@@ -469,20 +478,20 @@ class KubernetesPlatform:
             self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
 
     def _await_pods(self, rollout: Rollout) -> None:
-        self._wait.until_observed()
+        self.wait.until_observed()
         for name in rollout.pods.keys() & rollout.adopting:  # only a new pod reads the consent at once
             self.api.delete("Pod", name, rollout.pods[name].uid)
         if growing := {pod.name: pod.uid for pod in pods_without_sentinel(self.spec, rollout.pods.values())}:
             for name, uid in growing.items():
                 self.api.delete("Pod", name, uid)
                 self._written.append(f"restart Pod {name}: {NEEDS_SENTINEL}")
-            self._wait.until_running([*growing], but=growing)
-        self._wait.until_running(rollout.names, checked=bool(rollout.claims))
+            self.wait.until_running([*growing], but=growing)
+        self.wait.until_running(rollout.names, checked=bool(rollout.claims))
         if not rollout.claims and not all(map(has_new_volume, read_claims(self.api, self.spec).values())):
-            self._wait.until_running(rollout.names, checked=True)
+            self.wait.until_running(rollout.names, checked=True)
         try:
             if rollout.surplus:
-                self._wait.until_running(rollout.surplus, checked=True, check_limit=watch_pods.LIMIT)
+                self.wait.until_running(rollout.surplus, checked=True, check_limit=watch_pods.LIMIT)
         except ApplyError as error:  # other members may have their data; if not, see `unreached_data`
             if error.code != "pods-not-running":
                 raise

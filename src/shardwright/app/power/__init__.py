@@ -1,0 +1,1 @@
+"""The verbs `restart`, `stop` and `start`."""

@@ -1,0 +1,143 @@
+"""The stages of `restart`. It has no loop of its own: the chosen servers count as outdated, and the planner does the rest.
+
+The planner would also make every other change that `cluster.yml` asks for. So a plan with such steps is refused.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Any
+
+from shardwright.app.chosen_seats import choose
+from shardwright.app.plan import Preview
+from shardwright.app.session import Session
+from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.consent import missing_consent
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Configure, Failover, Plan, Restart, Step
+from shardwright.model.price import Price
+from shardwright.model.process import seat_name
+from shardwright.model.seat import Seat
+from shardwright.model.start_state import StartState
+from shardwright.model.takeover import OldFiles
+from shardwright.model.wording import count, listed
+from shardwright.modes.run_context import RunContext
+from shardwright.ports import Supervisor
+
+REASON = "you asked for it"
+_PASSING = ("nodes-silent", "sentinels-unsettled")
+"""Refusals that end by themselves if an earlier run was killed during a restart or a failover."""
+_LENT = "replica-priority"
+"""A planned failover with Sentinels changes this setting, and sets it back."""
+_WAY_OUT = re.compile(r" \(to [a-z ]+: --data restart=no\)")
+
+
+def preview_restart(session: Session) -> None:
+    """Keep the plan in the session, with the consents that it lacks. Changes nothing."""
+    with _context(session) as context:
+        servers = _plan(session, context)
+    if refusal := missing_consent(servers.made.hazards, context.allowed, "the restart"):
+        refusal.reword(session.worded)
+    session.preview = Preview(session.mode.placement, (), servers, refusal)
+
+
+def restart(session: Session) -> None:
+    """Restart the chosen servers one after the other, and prove the deployment.
+
+    Raises:
+        ShardwrightError: the restart was refused, or a server did not come back.
+    """
+    with _context(session) as context:
+        try:
+            servers = _plan(session, context)
+        except ShardwrightError as error:
+            if error.code not in _PASSING:
+                raise
+            session.mode.await_ready(context)
+            servers = _plan(session, context)
+        if refusal := missing_consent(servers.made.hazards, context.allowed, "the restart"):
+            raise refusal
+        session.prove(session.mode.deploy(context, extra_findings=session.findings(), saved_plan=None))
+
+
+@contextmanager
+def _context(session: Session) -> Iterator[RunContext]:
+    """Provide a context in which the chosen servers and Sentinels need a restart, and no others do."""
+    session.find_servers()
+    with session.context() as context:
+        assert context.supervisor is not None
+        starts = context.supervisor.started()
+        chosen = _chosen(session, starts)
+        if stopped := [seat for seat in chosen if seat not in starts]:
+            text = f"{count(len(stopped), 'server does', 'servers do')} not run: {listed(stopped)}"
+            raise PlanError("deployment-stopped", text, hint=f"shardwright start {ENVIRONMENT}  starts what is stopped")
+        yield replace(context, supervisor=_Asked(context.supervisor, chosen))
+
+
+def _chosen(session: Session, running: Collection[Seat]) -> tuple[Seat, ...]:
+    sentinels = (seat for seat in running if seat_name(seat) != seat.name and not seat.leaving)
+    seats = (*session.environment.servers.nodes, *sentinels)
+    return choose([seat for seat in seats if seat.host not in session.platform.left_out], session.request.servers)
+
+
+@dataclass(frozen=True, slots=True)
+class _Planned:
+    """A `PlanPreview`."""
+
+    made: Plan
+    price: Price
+    basis: Mapping[str, Any]
+
+
+def _plan(session: Session, context: RunContext) -> _Planned:
+    seen = session.mode.preview_plan(context)
+    if others := [step for step in seen.made.steps if not _belongs_to_restart(step)]:
+        more = count(len(others), "other step")
+        text = f"the servers differ from cluster.yml, so a restart would take {more}, such as: {others[0]}"
+        raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  first; then restart")
+    hazards = tuple(replace(hazard, message=_WAY_OUT.sub("", hazard.message)) for hazard in seen.made.hazards)
+    return _Planned(replace(seen.made, hazards=hazards), seen.price, seen.basis)
+
+
+def _belongs_to_restart(step: Step) -> bool:
+    if isinstance(step, Configure):
+        return step.setting == _LENT
+    return isinstance(step, Failover) or (isinstance(step, Restart) and not step.takes_over)
+
+
+@dataclass(frozen=True, slots=True)
+class _Asked:
+    """A `ports.Supervisor` that gives a reason to restart the `chosen` seats, and hides the reasons of all others."""
+
+    supervisor: Supervisor
+    chosen: Collection[Seat]
+
+    def started(self) -> Mapping[Seat, StartState]:
+        """See `ports.Supervisor.started`."""
+        return {
+            seat: replace(start, reason=REASON) if seat in self.chosen else StartState(start.pid, memory=start.memory)
+            for seat, start in self.supervisor.started().items()
+        }
+
+    def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.restart`."""
+        return self.supervisor.restart(nodes)
+
+    def take_over(self, node: Seat, files: OldFiles) -> str:
+        """See `ports.Supervisor.take_over`."""
+        return self.supervisor.take_over(node, files)
+
+    def withdraw(self, nodes: Collection[Seat]) -> None:
+        """See `ports.Supervisor.withdraw`."""
+        self.supervisor.withdraw(nodes)
+
+    def last_words(self, node: Seat) -> str:
+        """See `ports.Supervisor.last_words`."""
+        return self.supervisor.last_words(node)
+
+    def free_space(self, node: Seat) -> int | None:
+        """See `ports.Supervisor.free_space`."""
+        return self.supervisor.free_space(node)

@@ -1,0 +1,33 @@
+"""The stage of `start`: the primaries, then the replicas, then Sentinels and sidecars. It changes no configuration.
+
+Nothing that could replace a primary runs before that primary has loaded its data.
+"""
+
+from __future__ import annotations
+
+from shardwright.app.restore.unfinished import unfinished_findings
+from shardwright.app.session import Session
+from shardwright.modes.replication.control.last_writes import await_loaded
+
+
+def start(session: Session) -> None:
+    """Start what does not run, and prove the deployment. A dry run only lists what it would start.
+
+    Raises:
+        ShardwrightError: the start was refused, or a process did not start. The next run continues.
+    """
+    power = session.site.power(session)
+    for title, seats in power.start_order():
+        power.start(title, seats)
+        if not session.request.dry:
+            with session.context() as context:
+                await_loaded(filter(power.is_server, seats), context)
+    power.end_stop()
+    if session.request.dry:
+        session.notes += [] if session.pending else [f"nothing of {session.environment.spec.name} is stopped"]
+        return
+    session.find_servers()
+    with session.context() as context:
+        session.mode.await_ready(context)
+        findings = (*session.findings(), *unfinished_findings(session, context.transport))
+        session.prove(session.mode.verify(context, extra_findings=findings))

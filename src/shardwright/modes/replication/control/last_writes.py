@@ -1,0 +1,120 @@
+"""Asks servers around the stop of a whole deployment: what they hold, and whether replicas have the last writes.
+
+A primary saves all writes by itself. The pause gives them to the replicas, too, in case its disk does not come back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
+from typing import Protocol
+
+from shardwright.errors import ApplyError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence, refusal_of
+from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.stop_hazards import SETTINGS, CopyState, copy_state
+from shardwright.ports import RequireLock, Transport
+from shardwright.server.commands import RELEASE_WRITES, hold_writes
+from shardwright.server.replies import Unreadable, parse_fields, parse_settings, printable, text_of
+
+TIMEOUT = 10.0
+"""Time limit in seconds for one answer."""
+PAUSE = 120.0
+"""Seconds after which paused writes continue by themselves, for example if the run is killed."""
+CATCH_UP_LIMIT = 30.0
+"""Time limit in seconds for the replicas to confirm the last write."""
+LOADING_LIMIT = 3600.0
+"""Time limit in seconds for a server to load its data."""
+
+
+class PauseContext(WaitContext, Protocol):
+    """What a pause needs from a run."""
+
+    @property
+    def require_lock(self) -> RequireLock:
+        """Fails if the run has lost its lock."""
+
+
+def read_copies(seats: Iterable[Seat], transport: Transport) -> tuple[dict[Seat, CopyState], dict[Seat, Silence]]:
+    """What each server holds, and why the others did not tell."""
+    copies, silences = {}, {}
+    questions = (("INFO",), ("CONFIG", "GET", *SETTINGS))
+    for seat, answer in transport.ask(dict.fromkeys(sorted(seats), questions), timeout=TIMEOUT).items():
+        if isinstance(answer, Silence):
+            silences[seat] = answer
+            continue
+        try:
+            copies[seat] = copy_state(parse_fields(text_of(answer[0])), parse_settings(answer[1]))
+        except Unreadable as error:
+            silences[seat] = Silence(seat, "unreadable", printable(str(error)))
+    return copies, silences
+
+
+def answering(seats: Iterable[Seat], transport: Transport) -> list[Seat]:
+    """The seats at which a server answers, even if it refuses the login."""
+    copies, silences = read_copies(seats, transport)
+    alive = ("unauthorised", "loading", "busy", "clients-full", "protected")
+    return [*copies, *(seat for seat, silence in silences.items() if silence.reason in alive)]
+
+
+@contextmanager
+def writes_paused(primaries: Collection[Seat], context: PauseContext) -> Iterator[None]:
+    """Pause writes, and wait until the linked replicas have all earlier ones. After an error, writes continue.
+
+    Raises:
+        ApplyError: ``step-refused``, ``wait-timed-out``.
+    """
+    transport = context.transport
+    context.require_lock()
+    try:
+        answers = transport.ask(dict.fromkeys(primaries, (hold_writes(round(PAUSE * 1000)),)), timeout=TIMEOUT)
+        for seat, answer in answers.items():
+            if why := refusal_of(answer):
+                hint = "fix what the server reports; then run the same command again"
+                raise ApplyError("step-refused", f"{seat} did not pause writes: {why}", hint=hint)
+        _wait("pause writes", CATCH_UP_LIMIT, lambda: _behind(primaries, transport), context)
+        yield
+    except BaseException:
+        transport.ask(dict.fromkeys(primaries, (RELEASE_WRITES,)), timeout=TIMEOUT)
+        raise
+
+
+def await_loaded(seats: Iterable[Seat], context: WaitContext) -> None:
+    """Wait until none of these servers loads its data. Servers that don't answer are left to the proof.
+
+    Raises:
+        ApplyError: ``wait-timed-out``.
+    """
+    questions = dict.fromkeys(seats, (("PING",),))
+
+    def loading() -> str:
+        answers = context.transport.ask(questions, timeout=TIMEOUT).items()
+        late = (seat for seat, answer in answers if isinstance(answer, Silence) and answer.reason == "loading")
+        return next((f"{seat} is loading its data" for seat in late), "")
+
+    _wait("load data", LOADING_LIMIT, loading, context)
+
+
+def _behind(primaries: Iterable[Seat], transport: Transport) -> str:
+    copies, silences = read_copies(primaries, transport)
+    for seat, silence in silences.items():
+        return f"{seat}: {silence.detail}"
+    for seat, copy in copies.items():
+        lag = copy.offset - min(copy.acknowledged, default=copy.offset)
+        if lag > 0:
+            return f"a replica is {lag:,} bytes behind {seat}"
+    return ""
+
+
+def _wait(phase: str, limit: float, lack: Callable[[], str], context: WaitContext) -> None:
+    started = context.clock.now()
+    while detail := lack():
+        waited = context.clock.now() - started
+        if waited > limit:
+            hint = f"see what the servers do: shardwright status {ENVIRONMENT}  then run the same command again"
+            raise ApplyError("wait-timed-out", f"'{phase}' did not finish within {limit:.0f} s: {detail}", hint=hint)
+        context.progress(ProgressEvent(Moment.WAITING, phase, detail))
+        context.clock.sleep(min(0.1 + waited / 10, 1.0))

@@ -1,0 +1,83 @@
+"""What the stop of a whole deployment could lose, according to the servers. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
+from shardwright.model.wording import count, listed
+from shardwright.server.limits import disk_failures
+from shardwright.server.replies import number
+
+SETTINGS = ("save", "dir", "shutdown-on-sigterm")
+"""The settings that `copy_state` needs."""
+_ONLINE = re.compile(r"state=online,offset=([0-9]+)")
+_KEYS = re.compile(r"keys=([0-9]+)")
+
+
+@dataclass(frozen=True, slots=True)
+class CopyState:
+    """The copy of the data that one server holds.
+
+    Attributes:
+        is_primary: whether it follows no other server.
+        linked: whether it is a primary, or has a link to its primary.
+        keys: the number of its keys.
+        offset: its replication offset in bytes.
+        acknowledged: the offset of each linked replica, as far as this server knows.
+        saves: whether it writes all its data to disk before it exits.
+        failing: why it can't write to its disk, in words; empty if it can.
+    """
+
+    is_primary: bool
+    linked: bool = True
+    keys: int = 0
+    offset: int = 0
+    acknowledged: tuple[int, ...] = ()
+    saves: bool = True
+    failing: tuple[str, ...] = ()
+
+
+def copy_state(info: Mapping[str, str], settings: Mapping[str, str]) -> CopyState:
+    """Read the fields of `INFO`, and the values of `SETTINGS`."""
+    is_primary = info.get("role") == "master"
+    replicas = (_ONLINE.search(value) for name, value in info.items() if name.startswith("slave"))
+    databases = (_KEYS.match(value) for name, value in info.items() if name.startswith("db"))
+    on_exit = settings.get("shutdown-on-sigterm", "").split()
+    snapshot = "save" in on_exit or (bool(settings.get("save")) and "nosave" not in on_exit)
+    return CopyState(
+        is_primary=is_primary,
+        linked=is_primary or info.get("master_link_status") == "up",
+        keys=sum(int(found[1]) for found in databases if found),
+        offset=number(info, "master_repl_offset"),
+        acknowledged=tuple(int(found[1]) for found in replicas if found),
+        saves=info.get("aof_enabled") == "1" or snapshot,
+        failing=disk_failures(info, settings),
+    )
+
+
+def stop_hazards(
+    copies: Mapping[Seat, CopyState], silences: Mapping[Seat, Silence], *, sharded: bool
+) -> Iterator[Hazard]:
+    """The hazards of stopping these servers, which all run. `sharded`: whether several primaries are normal."""
+    primaries = {seat: copy for seat, copy in copies.items() if copy.is_primary}
+    for seat, copy in primaries.items():
+        if not copy.saves:  # even without keys: clients may write until the stop
+            text = f"{seat} saves nothing when it exits: the stop deletes its {count(copy.keys, 'key')}"
+            yield Hazard("restart-loses-keys", seat.name, text)
+    doubts = {seat: f"runs but does not answer ({silence.detail})" for seat, silence in silences.items()}
+    for seat, copy in copies.items():
+        if copy.failing:
+            doubts[seat] = f"can't write to its disk ({', '.join(copy.failing)})"
+        elif not copy.linked:
+            doubts[seat] = "has no link to its primary, which may have failed"
+    for seat, doubt in doubts.items():
+        yield Hazard("discards-writes", seat.name, f"{seat} {doubt}: writes that only it has may be lost")
+    staying = [seat for seat in primaries if not seat.leaving]
+    if len(staying) > 1 and not sharded:
+        text = f"{listed(staying)} are all primaries: after a start, only the writes of one of them are kept"
+        yield Hazard("discards-writes", staying[0].name, text)

@@ -1,0 +1,73 @@
+"""The changes that stop and start a whole deployment on one host, and the question that comes before a start. Pure.
+
+Nothing records a stop. The services are disabled, and the data directory of each server says what it was.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
+
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.changes.actions import EnableInstances, Remove, StartInstances
+from shardwright.platforms.hosts.changes.plan import Change, Stage
+from shardwright.platforms.hosts.changes.removal import Removal, stop_change
+from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.rendering import render
+from shardwright.spec.model import ServiceManager
+
+_ENDED = ("", "inactive", "failed")
+
+
+def is_busy(instance: Instance, blueprint: Blueprint, state: HostState) -> bool:
+    """Whether a process runs, is about to start, or is still saving its data."""
+    managed = blueprint.manager is ServiceManager.SYSTEMD and state.unit(instance.service).active not in _ENDED
+    return managed or is_running(instance, state, blueprint.manager)
+
+
+def dormant(blueprint: Blueprint, state: HostState) -> list[Instance]:
+    """The processes that don't run, but that a boot would start."""
+    idle = (one for one in (*blueprint.instances, *blueprint.sidecars) if not is_busy(one, blueprint, state))
+    return [one for one in idle if state.unit(one.service).enabled == "enabled"]
+
+
+def stop_changes(blueprint: Blueprint, instances: Sequence[Instance], *, empties: bool) -> Iterator[Change]:
+    """Stop these processes, also for the next boot.
+
+    With `empties`, they are the last servers of a deployment that keeps nothing on disk. The guard would wait for a
+    replica with newer data before their next start, and there can be none.
+    """
+    if instances:
+        yield stop_change(blueprint, instances)
+    for one in instances if empties else ():
+        if one in blueprint.servers:
+            words = ("guarded", blueprint.guard, "allow", str(one.endpoint.port))
+            yield Change(Removal.SERVICES, f"let {one.name} start empty", Remove(words))
+
+
+def start_changes(blueprint: Blueprint, instances: Iterable[Instance]) -> Iterator[Change]:
+    """Start these processes, also at each boot."""
+    every = list(instances)
+    if guarded := tuple(one for one in every if one not in blueprint.sidecars):
+        yield Change(Stage.SERVICES, f"start {', '.join(one.name for one in guarded)}", StartInstances(guarded))
+    for one in every:
+        if one in blueprint.sidecars:
+            yield Change(Stage.SERVICES, f"start {one.service}", StartInstances((one,)))
+
+
+def enable_changes(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """Let processes start at boot again that an interrupted stop has disabled, but not stopped."""
+    running = (one for one in (*blueprint.instances, *blueprint.sidecars) if is_running(one, state, blueprint.manager))
+    disabled = tuple(one for one in running if state.unit(one.service).enabled != "enabled")
+    if disabled and blueprint.manager is ServiceManager.SYSTEMD:
+        text = f"enable {', '.join(one.name for one in disabled)} at boot"
+        yield Change(Stage.SERVICES, text, EnableInstances(disabled))
+
+
+def last_roles_script(blueprint: Blueprint) -> str:
+    """A script that prints the port of each server, and how it has ended. See `last_role.sh`."""
+    user = shlex.quote(blueprint.user.name if blueprint.user else "")
+    calls = (shlex.join(("last_role", str(one.endpoint.port), one.data)) for one in blueprint.servers)
+    return "\n".join((f"user={user}", render("sh/as_user.sh.j2", {}), script_text("last_role.sh"), *calls))

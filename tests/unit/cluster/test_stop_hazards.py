@@ -1,0 +1,49 @@
+"""Which consents a stop needs, by what the servers say."""
+
+import pytest
+
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
+from shardwright.modes.replication.stop_hazards import copy_state, stop_hazards
+
+A, B = Seat("a:6379", "a"), Seat("b:6379", "b")
+PRIMARY = {"role": "master", "aof_enabled": "0", "db0": "keys=2,expires=0,avg_ttl=0", "db3": "keys=5,expires=1"}
+REPLICA = {"role": "slave", "master_link_status": "up", "slave_repl_offset": "9"}
+SAVES = {"save": "3600 1", "shutdown-on-sigterm": "default"}
+
+
+def codes(*infos, settings=SAVES, silences=None, sharded=False):
+    copies = {seat: copy_state(info, settings) for seat, info in zip((A, B), infos, strict=False)}
+    return [(hazard.code, hazard.subject) for hazard in stop_hazards(copies, silences or {}, sharded=sharded)]
+
+
+@pytest.mark.parametrize(
+    ("aof", "save", "on_exit", "loses"),
+    [
+        ("0", "3600 1", "default", False),
+        ("1", "", "nosave", False),
+        ("0", "", "save", False),
+        ("0", "", "default", True),
+        ("0", "3600 1", "nosave now", True),
+    ],
+)
+def test_a_primary_that_saves_nothing_at_its_exit_loses_its_keys(aof, save, on_exit, loses):
+    found = codes(PRIMARY | {"aof_enabled": aof}, REPLICA, settings={"save": save, "shutdown-on-sigterm": on_exit})
+    assert found == [("restart-loses-keys", A.name)] * loses
+
+
+def test_doubts_about_the_newest_copy_need_a_consent():
+    assert codes(PRIMARY, REPLICA | {"master_link_status": "down"}) == [("discards-writes", B.name)]
+    assert codes(PRIMARY | {"rdb_last_bgsave_status": "err"}, REPLICA) == [("discards-writes", A.name)]
+    assert codes(PRIMARY, silences={B: Silence(B, "timed-out", "no answer")}) == [("discards-writes", B.name)]
+    assert codes(PRIMARY, PRIMARY) == [("discards-writes", A.name)]
+    assert codes(PRIMARY, PRIMARY, sharded=True) == []
+
+
+def test_only_linked_replicas_are_waited_for():
+    replicas = {
+        "slave0": "ip=10.0.0.2,port=6379,state=online,offset=70,lag=0",
+        "slave1": "ip=10.0.0.3,port=6379,state=wait_bgsave,offset=0,lag=0",
+    }
+    copy = copy_state(PRIMARY | replicas | {"master_repl_offset": "98"}, SAVES)
+    assert (copy.keys, copy.offset, copy.acknowledged) == (7, 98, (70,))
