@@ -11,6 +11,20 @@ from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import host_port
 from shardwright.model.process import SERVER
+from shardwright.spec.model import ClusterSpec
+from shardwright.spec.sidecars import Sidecar
+
+
+def exporter_of(spec: ClusterSpec) -> Sidecar:
+    """The section `exporter`.
+
+    Raises:
+        PlanError: ``exporters-off``: `cluster.yml` has none.
+    """
+    if spec.exporter is None:
+        hint = "add  exporter: true  to cluster.yml, and deploy"
+        raise PlanError("exporters-off", f"{spec.name} has no exporters", hint=hint)
+    return spec.exporter
 
 
 def targets(session: Session) -> list[dict[str, Any]]:
@@ -23,10 +37,7 @@ def targets(session: Session) -> list[dict[str, Any]]:
         ObservationError: no server answered, so their shards are unknown.
     """
     environment = session.environment
-    exporter = environment.spec.exporter
-    if exporter is None:
-        hint = "add  exporter: true  to cluster.yml, and deploy"
-        raise PlanError("exporters-off", f"{environment.spec.name} has no exporters", hint=hint)
+    exporter = exporter_of(environment.spec)
     with session.context() as context:
         rows = session.mode.status(context).shards
     shards = {member.node: row.name for row in rows for member in (row.primary, *row.replicas) if member is not None}

@@ -24,7 +24,7 @@ from shardwright.frontends.cli.power import restart, start, stop
 from shardwright.frontends.cli.reconcile import reconcile
 from shardwright.frontends.cli.render_and_adopt import adopt, render
 from shardwright.frontends.cli.schema import schema
-from shardwright.frontends.cli.servers import cli, connect, status, targets
+from shardwright.frontends.cli.servers import cli, connect, monitoring, status, targets
 from shardwright.frontends.cli.storage import storage
 from shardwright.frontends.garbage_collection import collect_rarely
 from shardwright.report.closed_pipe import outlive_readers
@@ -34,7 +34,7 @@ _GROUPS: dict[str, tuple[click.Command, ...]] = {
     "Change a cluster": (plan, deploy, apply, reconcile, remove, prune),
     "Stop and start": (restart, stop, start),
     "Check a cluster": (status, verify, drift, drill, storage),
-    "Use a cluster": (connect, cli, targets),
+    "Use a cluster": (connect, cli, targets, monitoring),
     "Back up": (backup, restore),
     "Build and look up": (render, bundle, image, chart, ledger, explain),
 }

@@ -1,4 +1,4 @@
-"""`shardwright status | connect | targets | cli`: shows the servers, or connects to them."""
+"""`shardwright status | connect | targets | monitoring | cli`: shows the servers, or connects to them."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import shutil
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -125,6 +126,31 @@ def targets(environment: str) -> None:
     with _session(environment) as session:
         found = find(session)
     click.echo(json.dumps(found, indent=2))
+
+
+@click.command()
+@environment_argument
+@click.option("--out", type=click.Path(file_okay=False, path_type=Path), required=True, help="Where to write them.")
+@click.option("--force", is_flag=True, help="Overwrite files that you wrote or edited.")
+@exits_with_code
+def monitoring(environment: str, out: Path, force: bool) -> None:
+    """Write dashboards for Grafana, and alert rules and targets for Prometheus. Install nothing.
+
+    Several deployments can share the directory. Run it again after you add or remove servers on hosts.
+    """
+    from shardwright.app.monitoring import files_for_hosts, files_for_pods, next_steps, write_monitoring
+    from shardwright.app.targets import exporter_of
+
+    spec = read_environment(find_file(environment), passwords=False).spec
+    exporter_of(spec)
+    if spec.kubernetes is not None:
+        files = files_for_pods()
+    else:
+        with _session(environment) as session:
+            files = files_for_hosts(session)
+    for name, outcome in write_monitoring(out, files, force=force).items():
+        click.echo(f"{outcome:<12}{out / name}")
+    click.echo("\n  ".join(("next:", *next_steps(spec, out))), err=True)
 
 
 @click.command(context_settings={"ignore_unknown_options": True})
