@@ -33,6 +33,7 @@ VERBS = {
     "restore": "restore_cluster",
     "remove": "remove_cluster",
     "drift": "detect_drift",
+    "reboot": "reboot_hosts",
     "backup": "backup_cluster",
     "import": "import_data",
 }
@@ -129,6 +130,10 @@ def test_each_variable_in_the_readme_of_a_role_is_accepted_as_its_parameter(plac
         "lift_fence": True,
         "writers_stopped": True,
         "follow": 1,
+        "if_needed": True,
+        "run_wait": 1,
+        "boot_wait": 1,
+        "start_over": True,
         "kind": "kernel",
     }
     roles = []

@@ -1,4 +1,4 @@
-"""Drills on real hosts: a host that is cut off and killed, a zone that is cut off; nothing of it is left afterwards."""
+"""Drills on real hosts: a host that is cut off and killed, a zone that is cut off; nothing is left afterwards. A reboot."""
 
 from __future__ import annotations
 
@@ -9,11 +9,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT, client
+import redis
+from tests.kit.environments import CANARY, ROOT, client
 from tests.kit.hints import advised
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
+from tests.kit.reboots import COUNT, boot_ids, patches, primaries, rebooted
 from tests.kit.waiting import wait_for
+from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 FASTER = "settings: {cluster-node-timeout: 3000}"
@@ -162,3 +165,30 @@ def test_a_cut_ends_by_itself_if_the_drill_is_killed(cluster: Deployed, tmp_path
     one.exec("timeout 30 sh -c 'while ls -d /run/shardwright-drill* 2>/dev/null; do sleep 0.2; done'")
     assert other.exec(reach, check=False).returncode == 0
     assert left(one) == ""
+
+
+def test_a_reboot_stops_at_a_failed_command_and_resumes_there(cluster: Deployed) -> None:
+    """It is here for the hosts. The command fails on a host whose server is a primary, too."""
+    hosts, booted = cluster.hosts, boot_ids(cluster.hosts)
+    broken = primaries(hosts)[0]
+    broken.exec("touch /root/broken")
+    command = f"""{COUNT}; grep -q myself,slave /var/lib/shardwright/trial/6379/nodes.conf
+        if [ -e /root/broken ]; then echo "it's broken: $((6 * 7))"; exit 3; fi"""
+    with writing(6379, CANARY, hosts[0].address, pause=0.02) as told:
+        stopped = cluster.shardwright("reboot", ".", "--run", command, timeout=500)
+        assert stopped.code == 5, stopped
+        assert "[reboot-command-failed]" in stopped.err
+        assert "it's broken: 42" in stopped.err
+        finished, halfway = rebooted(hosts, booted), boot_ids(hosts)
+        assert {name for name, times in patches(hosts).items() if times} - finished == {broken.name}
+        broken.exec("rm /root/broken")
+        resumed = cluster.shardwright("reboot", ".", "--run", command, timeout=500)
+    assert resumed.proved, resumed
+    assert finished
+    assert rebooted(hosts, halfway) == booted.keys() - finished
+    assert patches(hosts) == dict.fromkeys(booted, 1) | {broken.name: 2}
+    assert sorted(host.zone for host in primaries(hosts)) == ["a", "b", "c"]
+    assert not any(host.exec("ls -d /var/lib/shardwright-reboot-*; true").stdout for host in hosts)
+    assert told.acknowledged
+    with redis.RedisCluster(hosts[0].address, 6379, password=CANARY, decode_responses=True) as whole:
+        assert whole.mget_nonatomic(list(told.acknowledged)) == list(told.acknowledged.values())

@@ -67,6 +67,11 @@ class Request:
     drill: DrillKind = DrillKind.PROCESS
     drill_target: str = ""
     confirm_drill: str | None = None
+    run: str = field(default="", repr=False)
+    if_needed: bool = False
+    run_wait: int = 3600
+    boot_wait: int = 900
+    start_over: bool = False
     to: Place | None = None
     resume: bool = False
     recipients: Path | None = None
@@ -110,6 +115,13 @@ def _path(name: str, value: object) -> Path:
     if not str(value):  # an unset variable of the shell; the working directory was hardly meant
         raise PlanError("option-refused", f"{name} is empty, wanted a path", hint=f"--data {name}=PATH")
     return Path(str(value)).expanduser()
+
+
+def _command(name: str, value: object) -> str:
+    if not isinstance(value, str) or not value.strip() or "\0" in value:  # perhaps an unset variable of the shell
+        text = f"{name} is {'empty' if value == '' else 'no shell command'}, wanted one such as 'apt-get -y upgrade'"
+        raise PlanError("option-refused", text, hint=f"to reboot without a command, leave out {name}")
+    return value
 
 
 def _place(name: str, value: object) -> Place:
@@ -188,6 +200,11 @@ OPTIONS: Mapping[str, Option] = {
     "drill": Option(_drill, "KIND", "What to break: process, host or zone. Default: process."),
     "drill_target": Option(_text, "NAME", "Which one to break. Default: the one with the most primaries."),
     "confirm_drill": Option(_text, "NAME", "The cluster's name, to confirm the drill."),
+    "run": Option(_command, "COMMAND", "Run this shell command as root on each host, before its reboot."),
+    "if_needed": Option(read_switch, "", "Reboot only hosts whose system asks for it."),
+    "run_wait": Option(read_seconds, "SECONDS", "Wait so long for the command on one host. Default: 3600."),
+    "boot_wait": Option(read_seconds, "SECONDS", "Wait so long for a host to come back. Default: 900."),
+    "start_over": Option(read_switch, "", "Do all hosts again, even those that an interrupted run has finished."),
     "to": Option(_place, "DIR", "Directory of the backups, or restic:REPOSITORY, or rclone:REMOTE:PATH."),
     "resume": Option(read_switch, "", "Complete the last backup, if it was interrupted."),
     "recipients": Option(_path, "FILE", "Encrypt with age for the public keys in this file."),
@@ -226,6 +243,7 @@ NAMES: Mapping[Command, tuple[str, ...]] = {
     Command.REMOVE: ("allow", "confirm_data", "reports"),
     Command.PRUNE: ("keep", "reports"),
     Command.DRILL: ("drill", "drill_target", "confirm_drill", "reports"),
+    Command.REBOOT: ("run", "if_needed", "run_wait", "boot_wait", "start_over", "allow", "reports"),
     Command.REMOUNT: ("allow", "reports"),
     Command.RESTART: ("servers", "allow", "rebalance_primaries", "reports"),
     Command.STOP: ("allow", "reports"),

@@ -25,18 +25,21 @@ from shardwright.report import ledger
 
 if TYPE_CHECKING:
     from shardwright.app.plan import Preview
+    from shardwright.app.reboot.operations import Operations
     from shardwright.platforms.hosts.control.connections import Connections
 
 _INSTALLS = (Command.DEPLOY, Command.PLAN)
 _POWER = (Command.RESTART, Command.STOP, Command.START)
-_NEEDS_HOSTS = (*_INSTALLS, *_POWER, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
+_NEEDS_HOSTS = (*_INSTALLS, *_POWER, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REBOOT, Command.REMOUNT)
 """Verbs that fail without a login on the hosts. The others can do with the servers alone."""
-_LOCKS = (Command.DEPLOY, Command.APPLY, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REMOUNT)
+_LOCKS = (Command.DEPLOY, Command.APPLY, Command.REMOVE, Command.PRUNE, Command.DRILL, Command.REBOOT, Command.REMOUNT)
 _COPIES = (Command.BACKUP, Command.RESTORE, Command.IMPORT)
 _ENDED_BY = {
     "slots-unsettled": Command.DEPLOY,
     "nodes-silent": Command.DEPLOY,
     "pods-missing": Command.DEPLOY,
+    "reboot-undeployed": Command.DEPLOY,
+    "reboot-unhealthy": Command.DEPLOY,
     "restore-not-empty": Command.REMOVE,
     "backups-unreadable": Command.BACKUP,
     "backup-incomplete": Command.BACKUP,
@@ -62,6 +65,7 @@ class FrontEnd:
         wording: replaces options in the text of errors by those of the front end.
         records: whether the run writes reports. A preview never does.
         begun: called with the session before the first stage, for `interrupt`.
+        operations: the user's own steps for each host of a reboot.
     """
 
     connections: Connections | None = None
@@ -74,6 +78,7 @@ class FrontEnd:
     wording: Wording = str
     records: bool = True
     begun: Callable[[Session], object] = id
+    operations: Operations | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,6 +200,10 @@ def stages_of(request: Request) -> tuple[Stage, ...]:
             from shardwright.app.power.start import start
 
             return (_look, start) if request.dry else (deploy.take_lock, _look, start)
+        case Command.REBOOT:
+            from shardwright.app.reboot.stages import reboot
+
+            return (reboot,) if request.dry else (deploy.take_lock, reboot)
         case Command.REMOUNT:
             from shardwright.app.hosts.remount import preview_remount, remount
 
@@ -279,6 +288,10 @@ def _check(environment: Environment, request: Request, front_end: FrontEnd) -> N
         raise PlanError("option-refused", "from_backup needs all hosts", hint="leave out --limit and --exclude")
     if request.command in (Command.STOP, Command.START) and front_end.hosts is not None:
         raise PlanError("option-refused", f"{request.command} needs all hosts", hint="leave out --limit and --exclude")
+    if request.command is Command.REBOOT:
+        from shardwright.app.reboot.stages import refuse_unrebootable
+
+        refuse_unrebootable(environment, front_end.hosts)
     local = any(host.connect == "@local" for host in environment.spec.hosts)
     if local and request.command in _NEEDS_HOSTS and system() != "Linux":
         text = f"cluster.yml puts servers on this machine, which is {system()}; servers need Linux"

@@ -54,6 +54,7 @@ CONSENTS = frozenset(
         "starts-empty",
         "starts-second-cluster",
         "stops-servers",
+        "suspends-failover",
         "switches-to-valkey",
         "take-over",
         "takes-over-fields",

@@ -21,6 +21,7 @@ class Command(StrEnum):
     DRIFT = "drift"
     PRUNE = "prune"
     DRILL = "drill"
+    REBOOT = "reboot"
     STATUS = "status"
     BACKUP = "backup"
     RESTORE = "restore"

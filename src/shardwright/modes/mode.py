@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.placement import Placement
-from shardwright.model.plan import Plan
+from shardwright.model.plan import Failover, Hazard, Plan
 from shardwright.model.price import Price
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
@@ -21,6 +21,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.shard_state import ShardState
+from shardwright.modes.replication.maintenance import Group
 from shardwright.modes.replication.vanished_hosts import Vanished
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Fault, Load, Transport
@@ -89,6 +90,28 @@ class DrillOrder:
     transport: Callable[[], Transport]
     interval: float
     run: str
+
+
+class Maintenance(Protocol):
+    """The servers of a healthy deployment, while their hosts go down one at a time. Methods raise `ShardwrightError`."""
+
+    def look(self) -> Sequence[Group]:
+        """Read the roles once. All servers must answer."""
+
+    def settle(self, excused: str = "") -> Sequence[Group]:
+        """Wait until all servers answer, agree and are linked; then like `look`.
+
+        Replicas on the host `excused` may stay without a link: their primary may be newer.
+        """
+
+    def fail_over(self, step: Failover) -> None:
+        """Carry out a failover that was planned on the last look. It may do nothing if the roles have changed since."""
+
+    def hazards(self, hosts: Collection[str]) -> Sequence[Hazard]:
+        """What only this mode risks while one of these hosts is down. Refuses servers that must not restart."""
+
+    def spread(self, groups: Sequence[Group]) -> Sequence[Failover]:
+        """The failovers that spread these primaries evenly over failure domains."""
 
 
 class Mode(Protocol):
@@ -187,6 +210,9 @@ class Mode(Protocol):
 
         If time runs out, it raises nothing: a verification says what is missing.
         """
+
+    def maintenance(self, context: RunContext) -> Maintenance:
+        """What moves primaries off hosts, and waits for their servers."""
 
     def status(self, context: RunContext) -> Report:
         """Check the servers once, without any write."""

@@ -96,7 +96,7 @@ def test_options_that_do_not_fit_together_are_refused(command, given):
 
 def test_an_option_has_one_name_in_every_front_end():
     assert set(OPTIONS) <= {field.name for field in fields(Request)}
-    for verb in (Command.DEPLOY, Command.REMOVE, Command.DRILL, Command.PRUNE, Command.PLAN):
+    for verb in (Command.DEPLOY, Command.REMOVE, Command.DRILL, Command.PRUNE, Command.REBOOT, Command.PLAN):
         flags = {word for parameter in main.commands[verb].params for word in parameter.opts}
         assert {"--" + name.replace("_", "-") for name in NAMES[verb]} <= flags
 
@@ -107,7 +107,7 @@ def test_an_option_has_one_name_in_every_front_end():
         from shardwright.app.request import NAMES
 
         for name in set(deploys.__all__) - {"Result"}:
-            arguments = set(inspect.signature(getattr(deploys, name)).parameters) - {"spec", "arguments"}
+            arguments = set(inspect.signature(getattr(deploys, name)).parameters) - {"spec", "operations", "arguments"}
             verb = {"cluster": "deploy", "import_data": "import"}.get(name, name)
             wanted = set(NAMES[verb]) - ({"plan"} if name == "restore" else set())
             assert arguments == wanted, (name, arguments ^ wanted)

@@ -107,12 +107,15 @@ class HostSite:
         included: those of the hosts that take part.
         access: inspects and changes a host.
         platform: reaches the servers on these hosts.
+        connections: the logins to the hosts.
+        operations: see `FrontEnd`.
     """
 
     def __init__(self, environment: Environment, front_end: FrontEnd, connections: Connections, *, lock: bool) -> None:
         spec, names = environment.spec, front_end.hosts
         self.inspections = [HostInspection(host) for host in spec.hosts]
         self.included = [host for host in self.inspections if names is None or host.spec.name in names]
+        self.connections, self.operations = connections, front_end.operations
         self._unsettled = front_end.unsettled
         self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
         self._shell = HostShell(connections, self._left_out)
@@ -145,7 +148,7 @@ class HostSite:
         """See `Site.look`."""
 
         def look(host: HostInspection) -> Iterable[ShardwrightError]:
-            if session.request.command is Command.VERIFY:
+            if session.request.command in (Command.VERIFY, Command.REBOOT):
                 return inspect_host(session, self.access, host, needs_consent=False)
             self.access.look(host)
             blueprint, state = host.blueprint_and_state

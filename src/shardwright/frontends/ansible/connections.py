@@ -101,6 +101,11 @@ class PlayConnections:
         command = self._play.ssh_command(name, "-vv", "-W", f"[{endpoint.host}]:{endpoint.port}")
         return _forwarded(command, host, seconds)
 
+    def reset(self, host: HostSpec) -> None:
+        """See `Connections.reset`."""
+        self._refusals.pop(host.name, None)
+        self._own.reset(host)
+
     def close(self) -> None:
         """Close the connections that are not Ansible's."""
         self._own.close()

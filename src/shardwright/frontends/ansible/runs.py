@@ -43,7 +43,7 @@ def carry_out(cluster: PlayCluster, verb: str, given: Mapping[str, Any], host: s
 
     Args:
         cluster: the cluster of the play.
-        verb: deploy, restore, remove, drift, backup or import.
+        verb: deploy, restore, remove, drift, reboot, backup or import.
         given: the arguments of the task. `arguments` are those of the command line.
         host: the host whose variables give the other options.
 

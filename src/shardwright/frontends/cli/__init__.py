@@ -14,7 +14,7 @@ from shardwright.frontends.cli.backup import backup, restore
 from shardwright.frontends.cli.bundle import bundle
 from shardwright.frontends.cli.chart import chart
 from shardwright.frontends.cli.cluster import apply, drift, plan, verify
-from shardwright.frontends.cli.deploy import deploy, drill, prune, remove
+from shardwright.frontends.cli.deploy import deploy, drill, prune, reboot, remove
 from shardwright.frontends.cli.explain import explain
 from shardwright.frontends.cli.image import image
 from shardwright.frontends.cli.import_data import import_data
@@ -32,7 +32,7 @@ from shardwright.report.closed_pipe import outlive_readers
 _GROUPS: dict[str, tuple[click.Command, ...]] = {
     "Start": (init, adopt, import_data, schema),
     "Change a cluster": (plan, deploy, apply, reconcile, remove, prune),
-    "Stop and start": (restart, stop, start),
+    "Stop and start": (restart, reboot, stop, start),
     "Check a cluster": (status, verify, drift, drill, storage),
     "Use a cluster": (connect, cli, targets, monitoring),
     "Back up": (backup, restore),

@@ -1,4 +1,4 @@
-"""`shardwright deploy | remove | drill | prune`.
+"""`shardwright deploy | remove | drill | prune | reboot`.
 
 If an environment on hosts has an inventory.py, this process becomes pyinfra, which runs the project's deploy script:
 the user may have edited both. Otherwise, the command does its work in this process.
@@ -80,6 +80,19 @@ def prune(**parameters: Any) -> None:
     _run(Command.PRUNE, **parameters)
 
 
+@click.command()
+@_flags_of_script(Command.REBOOT)
+@exits_with_code
+def reboot(**parameters: Any) -> None:
+    """Patch and reboot the hosts, one at a time, while clients are served.
+
+    For example:  --run 'apt-get update; apt-get -y upgrade' --if-needed
+
+    After an interruption, the same command continues with the hosts that are left.
+    """
+    _run(Command.REBOOT, **parameters)
+
+
 def _run(
     command: Command,
     environment: str,
@@ -98,7 +111,7 @@ def _run(
         if inventory.is_file():
             verbose = verbose or (dry and is_edited(own_script))  # only pyinfra shows what its operations would change
             mode = ["-y"] if not dry else ["--dry"] if verbose else ["--dry", "-y"]
-            words = [*mode, *(f"--limit={limit}" for limit in limits), *_as_data(given)]
+            words = [*mode, *(f"--limit={limit}" for limit in limits), *_as_data(command, given)]
             _become_pyinfra(command, [*words, str(inventory), str(own_script)], verbose=verbose)
         if is_edited(own_script):
             hint = f"write it: echo '{INVENTORY}' > {inventory}"
@@ -135,9 +148,9 @@ def _limited(environment: Environment, limits: Sequence[str]) -> list[str] | Non
     return [name for name in names if any(fnmatch(name, pattern) for pattern in limits)]
 
 
-def _as_data(given: Mapping[str, object]) -> list[str]:
+def _as_data(command: Command, given: Mapping[str, object]) -> list[str]:
     """Our own values are quoted: pyinfra would turn a name such as 007 into a number. The user's stay as typed."""
-    ours = {name for names in NAMES.values() for name in names}
+    ours = NAMES[command]
     return [f"--data={name}={json.dumps(value) if name in ours else value}" for name, value in given.items()]
 
 

@@ -28,6 +28,7 @@ from shardwright.frontends.outcome_text import show_error, show_outcome
 from shardwright.frontends.pyinfra.command_line import CommandLine
 from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.frontends.pyinfra.inventory import login_errors
+from shardwright.frontends.pyinfra.nested_operations import Function, nested_operations
 from shardwright.frontends.pyinfra.stack_modules import cache_modules_of_stack
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.platform import LIMITED
@@ -50,6 +51,7 @@ class Call:
         request: the verb and its options.
         earlier: the calls for the same cluster that come before this one.
         callers: the hosts that have made the call, and their global arguments.
+        functions: for a reboot, the function with the operations of each host.
         outcome: the result of the run or of its preview; None before, and if no host of the cluster takes part.
         error: the error that has ended the run or its preview.
         executed: whether pyinfra has reached the operation.
@@ -62,6 +64,7 @@ class Call:
     request: Request
     earlier: Sequence[Call] = ()
     callers: dict[Host, Mapping[str, Any]] = field(default_factory=dict)
+    functions: dict[Host, Function] = field(default_factory=dict)
     outcome: Outcome | None = None
     error: ShardwrightError | None = None
     executed: bool = False
@@ -183,6 +186,7 @@ class Call:
                 earlier=[call.request.command for call in self.earlier if call.outcome and call.outcome.changed],
                 progress=progress,
                 begun=self._watch,
+                operations=nested_operations(self.functions, self.members),
             )
             try:
                 self._watch(None)

@@ -16,6 +16,7 @@ from pyinfra.api.exceptions import PyinfraError
 from pyinfra.api.host import Host
 from pyinfra.connectors.local import LocalConnector
 from pyinfra.connectors.ssh import SSHConnector
+from pyinfra.connectors.util import clear_askpass_cache
 
 from shardwright.app.hosts.hosts_over_ssh import keep_alive, login_data
 from shardwright.errors import ObservationError
@@ -82,6 +83,14 @@ class PyinfraConnections(SshConnections):
         if self._has_other_connector(host):
             raise ConnectionError(self._unsupported(host, "forward connections (transport: ssh)").message)
         return super().forward(host, endpoint, seconds)
+
+    def reset(self, host: HostSpec) -> None:
+        """See `Connections.reset`. Later operations of the user need a new sftp session, and a new helper for sudo."""
+        super().reset(host)
+        target = self._hosts.get(host.name)
+        if target is not None and isinstance(target.connector, SSHConnector):
+            clear_askpass_cache(target)
+            target.connector.disconnect()  # it only forgets the sftp session
 
     def _root(self, host: HostSpec) -> Root:
         arguments = self._arguments.get(host.name, {})

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal, Unpack
@@ -205,6 +205,23 @@ def start(spec: Spec = None, *, reports: PathLike | None = None, **arguments: Un
     return _call(Command.START, spec, locals(), arguments)
 
 
+def reboot(
+    spec: Spec = None,
+    *,
+    operations: Callable[[], object] | None = None,
+    run: str | None = None,
+    if_needed: bool | None = None,
+    run_wait: int | None = None,
+    boot_wait: int | None = None,
+    start_over: bool | None = None,
+    allow: Consents = None,
+    reports: PathLike | None = None,
+    **arguments: Unpack[GlobalArguments],
+) -> Result:
+    """Patch and reboot one host at a time. `operations` is called for each host, once its primaries are elsewhere."""
+    return _call(Command.REBOOT, spec, locals(), arguments)
+
+
 def backup(
     spec: Spec = None,
     *,
@@ -286,6 +303,11 @@ def _call(command: Command, spec: Spec, options: Mapping[str, object], arguments
             if call.request != request or call.environment is not environment:
                 text = f"the spec or the options for {cluster_name} on {host.name} differ from those on other hosts"
                 raise PlanError("option-refused", text, hint="give this function the same values on all hosts")
+            if (operations := options.get("operations")) is not None:
+                if not callable(operations):
+                    text = f"operations is a {type(operations).__name__}, wanted a function that calls operations"
+                    raise PlanError("option-refused", text, hint="pass the function itself, without calling it")
+                call.functions[host] = operations
             call.add(host, global_arguments.resolve(state, host, arguments))
     except ShardwrightError as error:
         if line is None:

@@ -31,7 +31,7 @@ from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
     from shardwright.modes.cluster.control.run import PlanPreview, RunResult
-    from shardwright.modes.mode import DrillOrder
+    from shardwright.modes.mode import DrillOrder, Maintenance
     from shardwright.modes.replication.vanished_hosts import Vanished
     from shardwright.modes.run_context import RunContext
 
@@ -150,6 +150,12 @@ class ClusterMode:
         from shardwright.modes.cluster.control.run import await_ready
 
         await_ready(self.topology, context)
+
+    def maintenance(self, context: RunContext) -> Maintenance:
+        """See `Mode.maintenance`."""
+        from shardwright.modes.cluster.control.maintenance import ClusterMaintenance
+
+        return ClusterMaintenance(self.topology, context)
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""

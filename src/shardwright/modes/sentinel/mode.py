@@ -14,7 +14,7 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.mode import DrillOrder
+from shardwright.modes.mode import DrillOrder, Maintenance
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.replication.vanished_hosts import Vanished
 from shardwright.modes.run_context import RunContext
@@ -129,6 +129,12 @@ class SentinelMode:
     def await_ready(self, context: RunContext) -> None:
         """See `Mode.await_ready`."""
         run.await_ready(self.topology, context)
+
+    def maintenance(self, context: RunContext) -> Maintenance:
+        """See `Mode.maintenance`."""
+        from shardwright.modes.sentinel.control.maintenance import SentinelMaintenance
+
+        return SentinelMaintenance(self.topology, context)
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""

@@ -67,6 +67,10 @@ class Connections(Protocol):
         """
         ...
 
+    def reset(self, host: HostSpec) -> None:
+        """Forget failed logins to the host, and what was prepared there: it is rebooting, or has rebooted."""
+        ...
+
     def forward(self, host: HostSpec, endpoint: Endpoint, seconds: float) -> socket.socket:
         """Open a TCP connection from the host to `endpoint`.
 

@@ -146,6 +146,7 @@ class ClusterLock:
         self._voters = voters(spec)
         self._majority = len(self._voters) // 2 + 1
         self._attempts: list[_Attempt] = []
+        self._token = ""
 
     def take(self) -> tuple[Finding, ...]:
         """See `ports.Lock.take`. The warning ``no-lock`` means that no host is locked.
@@ -153,7 +154,7 @@ class ClusterLock:
         Raises:
             ObservationError: ``lock-failed``.
         """
-        token = secrets.token_hex(8)
+        token = self._token = secrets.token_hex(8)
         self._attempts = run_parallel(lambda host: self._attempt(host, token, tries=1), lock_hosts(self._spec))
         try:
             if self._with(_Result.BUSY):
@@ -170,6 +171,20 @@ class ClusterLock:
         if len(alive) < len(held) and self._votes(alive) < self._majority:
             raise lock_lost()
 
+    def renew(self, host: HostSpec, *, rebooted: bool) -> None:
+        """Lock a host again that has dropped the lock, or has `rebooted`: its heartbeat may not have noticed that yet.
+
+        Raises:
+            PlanError: ``lock-lost``.
+        """
+        for number, attempt in enumerate(self._attempts):
+            heartbeat = attempt.heartbeat
+            if attempt.host.name == host.name and heartbeat and (rebooted or not heartbeat.is_alive()):
+                heartbeat.stop()
+                renewed = self._attempt(host, self._token, tries=_TRIES)
+                self._attempts[number] = renewed if renewed.result is _Result.HELD else attempt
+        self.require()
+
     def release(self) -> None:
         """See `ports.Lock.release`."""
         self._release_from(0)
@@ -185,7 +200,7 @@ class ClusterLock:
         """Two runs that start together may each get some of the hosts. In a fixed order, one of them gets all."""
         results = [attempt.result for attempt in self._attempts]
         start = 0 if _Result.SHARED in results else results.index(_Result.BUSY)
-        token = secrets.token_hex(8)
+        token = self._token = secrets.token_hex(8)
         for attempt in self._release_from(start):
             if attempt.result is _Result.IMPOSSIBLE:
                 self._attempts.append(attempt)

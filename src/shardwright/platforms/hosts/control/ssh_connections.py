@@ -92,6 +92,10 @@ class SshConnections:
             raise ConnectionError(f"ssh to {error.message}") from error
         return forwarded(transport, host.name, endpoint, seconds)
 
+    def reset(self, host: HostSpec) -> None:
+        """See `Connections.reset`."""
+        self._failures.pop(host.name, None)
+
     def close(self) -> None:
         """Close the connections that this object has opened."""
         self._current.clear()

@@ -1,0 +1,88 @@
+"""`ClusterMaintenance`: the `Maintenance` of a cluster. It uses the phases and waits of a rolling restart."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from shardwright.errors import ApplyError
+from shardwright.model.plan import Failover, Hazard, Phase, Until
+from shardwright.modes.cluster.control.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.converge import await_views
+from shardwright.modes.cluster.control.hidden_keys import refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
+from shardwright.modes.cluster.control.run import look_logged_in
+from shardwright.modes.cluster.control.wait import not_whole
+from shardwright.modes.cluster.election_times import failed_flag_limit, failover_limit
+from shardwright.modes.cluster.even_primaries import even_failovers
+from shardwright.modes.cluster.plan.rolling_restart import BYTES_A_SECOND, START_LIMIT
+from shardwright.modes.cluster.shard_copies import leading_nodes
+from shardwright.modes.cluster.state import NodeState
+from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.modes.replication.maintenance import Group, Member, safe_successors
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.module_data import refuse_module_removal
+
+
+class ClusterMaintenance:
+    """See `Maintenance`."""
+
+    def __init__(self, topology: Topology, context: RunContext) -> None:
+        self._topology, self._state = look_logged_in(topology, context)
+        self._context = context
+        self._runner = PhaseRunner(self._topology, context, RestartNeeds())
+
+    def look(self) -> list[Group]:
+        """See `Maintenance.look`."""
+        self._state = read_state(self._topology, self._context.transport)
+        return self._groups()
+
+    def settle(self, excused: str = "") -> list[Group]:
+        """See `Maintenance.settle`."""
+        topology = self._topology
+        self._state = state = await_views(topology, self._context)
+        if not_whole(topology, state):
+            largest = max((node.view.memory_used for node in state.nodes.values()), default=0)
+            limit = START_LIMIT + failed_flag_limit(topology) + 2 * largest / BYTES_A_SECOND
+            self._carry_out(Phase("wait for all nodes", (), Until.READY, limit), excused)
+        return self._groups()
+
+    def fail_over(self, step: Failover) -> None:
+        """See `Maintenance.fail_over`."""
+        phase = Phase("fail over", (step,), Until.HANDED_OVER, failover_limit(self._topology))
+        self._carry_out(phase, step.primary.host)
+
+    def hazards(self, hosts: Collection[str]) -> list[Hazard]:
+        """See `Maintenance.hazards`. A host without primaries has no votes, so the majority stays."""
+        views = {seat: view for seat, view in self._state.views.items() if seat.host in hosts}
+        refuse_restart_with_hidden_keys(self._state, self._context.transport)
+        refuse_module_removal(self._topology, views, self._context.transport)
+        return []
+
+    def spread(self, groups: Sequence[Group]) -> list[Failover]:
+        """See `Maintenance.spread`."""
+        leading = {group.name: group.primary.seat for group in groups}
+        able = {group.name: safe_successors(group) for group in groups}
+        return [Failover(seat, leading[name]) for name, seat in even_failovers(self._topology, leading, able)]
+
+    def _carry_out(self, phase: Phase, excused: str) -> None:
+        waiting = {seat: ("its host is next",) for seat in self._state.nodes if seat.host == excused}
+        self._state = self._runner.carry_out(phase, replace(self._state, outdated=waiting), last=False) or self._state
+
+    def _groups(self) -> list[Group]:
+        state = self._state
+        leading = leading_nodes(self._topology, state)
+        groups = []
+        for shard in self._topology.shards:
+            if shard.name not in leading or not state.nodes.keys() >= {*shard.members}:
+                raise ApplyError("nodes-silent", f"not all servers of {shard.name} answer", hint=LOOK_CLOSER)
+            replicas = tuple(_member(state.nodes[seat]) for seat in shard.members if seat != leading[shard.name])
+            groups.append(Group(shard.name, _member(state.nodes[leading[shard.name]]), replicas))
+        return groups
+
+
+def _member(node: NodeState) -> Member:
+    view = node.view
+    return Member(node.seat, view, view.offset, view.memory_used, view.write_errors)

@@ -1,0 +1,172 @@
+"""Decides in which order hosts go down for maintenance, and who takes over their primaries. Pure; for both modes.
+
+Hosts with the fewest primaries go first. So replicas get a new engine before their primaries, and most shards fail over
+only once. No primary hands over to an older series: that replica may have missed commands that it does not know.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from shardwright.engines.snapshot_formats import format_of, readers_of, reads
+from shardwright.engines.version import Version
+from shardwright.errors import PlanError
+from shardwright.model.plan import Failover, Hazard
+from shardwright.model.seat import Seat
+from shardwright.model.wording import count
+from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.server.limits import replicas_to_write
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """One server of a shard. `offset` is its replication offset, `memory` the bytes that it uses."""
+
+    seat: Seat
+    view: ObservedServer
+    offset: int
+    memory: int
+    write_errors: bool
+
+    @property
+    def version(self) -> Version:
+        """The version that it runs."""
+        return Version.parse(self.view.version)
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The servers that have the same data: a shard of a cluster, or all servers of the other modes."""
+
+    name: str
+    primary: Member
+    replicas: tuple[Member, ...]
+
+    @property
+    def members(self) -> tuple[Member, ...]:
+        """The primary and its replicas."""
+        return self.primary, *self.replicas
+
+    def beyond(self, host: str) -> list[Member]:
+        """The members that stay up while this host is down."""
+        return [member for member in self.members if member.seat.host != host]
+
+
+def next_host(groups: Sequence[Group], waiting: Sequence[str]) -> str:
+    """Which of the `waiting` hosts goes down next."""
+
+    def rank(host: str) -> tuple[bool, int]:
+        led = [group for group in groups if group.primary.seat.host == host]
+        stuck = any(group.beyond(host) and not _candidates(group, host) for group in led)
+        return stuck, len(led)
+
+    return min(waiting, key=rank)
+
+
+def handovers(groups: Sequence[Group], host: str, waiting: Collection[str]) -> list[Failover]:
+    """The failovers that leave `host` without primaries, except those that have no replica on another host.
+
+    The oldest series takes over, so that the other replicas can still copy their primary. Then come hosts that are not
+    `waiting` for their own turn, then zones and hosts with few primaries.
+
+    Raises:
+        PlanError: ``handover-to-older``.
+    """
+    leading = [group.primary.seat for group in groups]
+    zones, hosts = Counter(seat.zone for seat in leading), Counter(seat.host for seat in leading)
+    steps = []
+    for group in groups:
+        if group.primary.seat.host != host or not group.beyond(host):
+            continue
+        ranks = {
+            member.seat: (
+                member.version < group.primary.version,
+                member.version.series,
+                member.seat.host in waiting,
+                zones[member.seat.zone],
+                hosts[member.seat.host],
+            )
+            for member in _candidates(group, host)
+        }
+        if not ranks:
+            raise _only_older(group, host)
+        heir = min(ranks, key=ranks.__getitem__)
+        zones[heir.zone] += 1
+        hosts[heir.host] += 1
+        steps.append(Failover(heir, group.primary.seat))
+    return steps
+
+
+def _candidates(group: Group, host: str) -> list[Member]:
+    return [member for member in group.beyond(host) if member.version.series >= group.primary.version.series]
+
+
+def _only_older(group: Group, host: str) -> PlanError:
+    primary, replica = group.primary, group.beyond(host)[0]
+    text = (
+        f"{primary.seat} runs {primary.view.product} {primary.version}, and its replica {replica.seat} only "
+        f"{replica.version}; wanted a replica of the same series or a newer one, to take over"
+    )
+    return PlanError(
+        "handover-to-older", text, hint=f"upgrade {replica.seat.host} first, then run the same command again"
+    )
+
+
+def safe_successors(group: Group) -> list[Seat]:
+    """The replicas that may take over for the sake of balance: none older than the primary, or newer than another."""
+    oldest = min(member.version.series for member in group.members)
+    current = [member for member in group.replicas if member.version >= group.primary.version]
+    return [member.seat for member in current if member.version.series == oldest]
+
+
+def after(groups: Sequence[Group], steps: Sequence[Failover]) -> list[Group]:
+    """The groups as they will be after these failovers."""
+    heirs = {step.node for step in steps}
+    changed = []
+    for group in groups:
+        primary = next((member for member in group.replicas if member.seat in heirs), group.primary)
+        replicas = tuple(member for member in group.members if member is not primary)
+        changed.append(replace(group, primary=primary, replicas=replicas))
+    return changed
+
+
+def downtime_hazards(groups: Sequence[Group], host: str) -> Iterator[Hazard]:
+    """What clients and data suffer while this host is down, after all its handovers."""
+    for group in groups:
+        staying, view = group.beyond(host), group.primary.view
+        if len(staying) == len(group.members):
+            continue
+        needed = replicas_to_write(view.settings)
+        if not staying:
+            text = f"{group.primary.seat} has no replica on another host: it serves no client while {host} is down"
+            yield Hazard("restarts-without-replica", group.name, text)
+            if view.keys and not view.aof_enabled and not view.settings.get("save", "unknown"):
+                text = f"{group.primary.seat} keeps nothing on disk: a reboot deletes its {count(view.keys, 'key')}"
+                yield Hazard("restart-loses-keys", group.name, text)
+        elif len(staying) - 1 < needed:
+            text = (
+                f"{group.name} refuses writes (NOREPLICAS) while {host} is down: it then has "
+                f"{count(len(staying) - 1, 'replica')}, and min-replicas-to-write is {needed}"
+            )
+            yield Hazard("pauses-writes", group.name, text)
+
+
+def require_readable(groups: Sequence[Group], host: str, product: str, version: Version) -> None:
+    """Refuse to restart the replicas of `host` with an engine that could not copy their primaries.
+
+    Raises:
+        PlanError: ``engine-older``.
+    """
+    for group in groups:
+        primary = group.primary
+        number = format_of(primary.view.product, primary.version)
+        is_there = any(member.seat.host == host for member in group.replicas)
+        if is_there and number and not reads(product, version, number):
+            text = (
+                f"{host} has {product} {version}, and could not copy {primary.seat}, which runs "
+                f"{primary.view.product} {primary.version}; wanted {readers_of(number)}"
+            )
+            hint = "upgrade the engine there (a hold, lock or pin may keep it back); then run the same command again"
+            raise PlanError("engine-older", text, hint=hint)

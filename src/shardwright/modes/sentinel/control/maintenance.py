@@ -1,0 +1,100 @@
+"""`SentinelMaintenance`: the `Maintenance` of one primary. It uses the phases and waits of a rolling restart."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from shardwright.errors import ApplyError
+from shardwright.model.plan import Configure, Failover, Hazard, Phase, Until
+from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.modes.replication.maintenance import Group, Member
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.sentinel.control.carry_out import PhaseRunner
+from shardwright.modes.sentinel.control.check_proxies import await_proxies
+from shardwright.modes.sentinel.control.converge import await_settled
+from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.plan import refuse_silent
+from shardwright.modes.sentinel.rolling_restart import START_LIMIT
+from shardwright.modes.sentinel.state import incomplete, unsettled
+from shardwright.modes.sentinel.switchover import PREFERRED, SETTLE_LIMIT, switchover_phases
+from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.modes.settings.control.module_data import refuse_module_removal
+from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
+from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
+
+
+class SentinelMaintenance:
+    """See `Maintenance`."""
+
+    def __init__(self, topology: Topology, context: RunContext) -> None:
+        self._topology, self._context = topology, context
+        self._runner = PhaseRunner(topology, context, RestartNeeds())
+        self._state = observe(topology, context.transport)
+
+    def look(self) -> list[Group]:
+        """See `Maintenance.look`."""
+        self._state = observe(self._topology, self._context.transport)
+        return self._groups()
+
+    def settle(self, excused: str = "") -> list[Group]:  # noqa: ARG002 - Sentinels fail over only if all are linked
+        """See `Maintenance.settle`. It also restores the priority that an interrupted failover has left."""
+        topology = self._topology
+        self._state = await_settled(topology, self._context)
+        if incomplete(topology, self._state):
+            largest = max((view.memory for view in self._state.servers.values()), default=0)
+            self._carry_out(Phase("wait for all nodes", (), Until.READY, START_LIMIT + 2 * largest / BYTES_A_SECOND))
+        usual = dict(topology.settings)[PRIORITY]
+        preferred = [seat for seat, view in self._state.servers.items() if view.settings.get(PRIORITY) == PREFERRED]
+        if preferred and usual != PREFERRED:
+            steps = tuple(Configure(seat, PRIORITY, usual) for seat in preferred)
+            self._carry_out(Phase("settle", steps, Until.CONFIGURED, SETTLE_LIMIT))
+        await_proxies(topology, self._state, self._context)
+        return self._groups()
+
+    def fail_over(self, step: Failover) -> None:
+        """See `Maintenance.fail_over`."""
+        for phase in switchover_phases(self._topology, self._state, step.primary, step.node):
+            if phase.until is Until.FAILED_OVER and self._state.primary != step.primary:
+                return
+            self._carry_out(phase)
+
+    def hazards(self, hosts: Collection[str]) -> list[Hazard]:
+        """See `Maintenance.hazards`. A failover needs the quorum, and a majority of all Sentinels."""
+        topology = self._topology
+        views = {seat: view for seat, view in self._state.servers.items() if seat.host in hosts}
+        refuse_module_removal(topology, views, self._context.transport)
+        if topology.standalone:
+            return []
+        total = len(topology.sentinels)
+        needed = max(int(topology.quorum), total // 2 + 1)
+        hazards = []
+        for host in hosts:
+            left = sum(seat.host != host for seat in topology.sentinels)
+            if left < needed:
+                text = f"while {host} is down, {left} of {total} Sentinels are left, and a failover needs {needed}"
+                hazards.append(Hazard("suspends-failover", host, text))
+        return hazards
+
+    def spread(self, groups: Sequence[Group]) -> list[Failover]:  # noqa: ARG002 - as in `Maintenance`
+        """None: there is one primary."""
+        return []
+
+    def _carry_out(self, phase: Phase) -> None:
+        self._runner.carry_out(phase, self._state)
+        self._state = observe(self._topology, self._context.transport)
+
+    def _groups(self) -> list[Group]:
+        state = self._state
+        refuse_silent(self._topology, state)
+        if state.primary is None:
+            text = unsettled(state) or "the Sentinels name no primary that answers"
+            raise ApplyError("sentinels-unsettled", text, hint=LOOK_CLOSER)
+        members = {
+            seat: Member(seat, view, view.offset, view.memory, view.write_errors)
+            for seat, view in state.staying.items()
+        }
+        if state.primary not in members:
+            text = f"the primary {state.primary} is on a host that is leaving"
+            raise ApplyError("reboot-undeployed", text, hint="deploy first, then run the same command again")
+        primary = members.pop(state.primary)
+        return [Group(self._topology.primary_name, primary, tuple(members.values()))]

@@ -1,0 +1,280 @@
+"""Rolling reboots of fake hosts under a writer. The hosts themselves notice if one goes down at a bad moment."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+from tests.kit.accounting import FakeClient, Writer
+from tests.kit.fake_cluster.cluster import FakeCluster
+from tests.kit.fake_cluster.transport import Killed
+from tests.kit.simulations import deploy, judge
+from tests.kit.strategies import topology
+
+from shardwright.app.reboot.rolling import Job, RollingReboot, earlier_turns
+from shardwright.engines import Version
+from shardwright.errors import ApplyError, PlanError
+from shardwright.model.reboot import BootState, Note, Turn
+from shardwright.model.seat import Seat
+from shardwright.modes.cluster.control.maintenance import ClusterMaintenance
+from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.run_context import RunContext
+
+LIVE = {"cluster-node-timeout": "2000", "repl-diskless-sync-delay": "0"}
+PATCH = Job("patch", patches=True, if_needed=False)
+OLD, NEW = "8.1.1", "9.1.2"
+
+
+def long(*values: object) -> object:
+    return pytest.param(*values, marks=pytest.mark.long)
+
+
+def shared_hosts(replicas: int) -> Topology:
+    """Three shards on three hosts: each host has a primary, and replicas."""
+    wanted = topology(3, replicas)
+    shards = []
+    for number, shard in enumerate(wanted.shards):
+        hosts = [f"host-{(number + n) % 3 + 1}" for n in range(1 + replicas)]
+        members = tuple(Seat(f"{host}:{7000 + number}", host, host) for host in hosts)
+        shards.append(replace(shard, members=members))
+    return replace(wanted, shards=tuple(shards))
+
+
+class Host:
+    """A `Machine`."""
+
+    def __init__(self, scene: Scene, name: str) -> None:
+        self.scene, self.name = scene, name
+        self.servers = [server for server in scene.cluster.servers if server.seat.host == name]
+        self.note: Note | None = None
+        self.installed = self.offered = self.servers[0].version
+        self.boots = self.patches = 0
+        self.asks = self.comes_back = True
+
+    def look(self) -> BootState:
+        return BootState(f"{self.name}/{self.boots}", self.note)
+
+    def keep(self, note: Note) -> None:
+        self.note = note
+        self.scene.effect()
+
+    def forget(self) -> None:
+        self.note = None
+        self.scene.effect()
+
+    def needs_reboot(self) -> bool:
+        return self.asks
+
+    def patch(self, *, resumed: bool) -> None:
+        if not (resumed and self.patches):  # a real host knows the result of its command
+            self._require_spare()
+            self.patches, self.installed = self.patches + 1, self.offered
+            self.scene.effect()
+
+    def engine(self) -> tuple[str, Version]:
+        return self.servers[0].product, Version.parse(self.installed)
+
+    def reboot(self, boot: str) -> None:
+        assert boot == self.look().boot
+        self._stop()
+        if not self.comes_back:
+            raise ApplyError("host-not-back", self.name)
+        self.boot()
+        self.scene.effect()
+
+    def boot(self) -> None:
+        self.boots += 1
+        self._start()
+
+    def restart_replaced(self) -> None:
+        if self.servers[0].version != self.installed:
+            self._stop()
+            self._start()
+
+    def _stop(self) -> None:
+        self._require_spare()
+        for server in self.servers:
+            self.scene.cluster.kill(server)
+        self.scene.cluster.clock.sleep(5)
+
+    def _start(self) -> None:
+        for server in self.servers:
+            server.version, server.number = self.installed, Version.parse(self.installed).series
+            self.scene.cluster.start(server)
+
+    def _require_spare(self) -> None:
+        others = [server for server in self.scene.cluster.servers if server not in self.servers]
+        assert self.scene.alone or not any(server.owned for server in self.servers), f"{self.name} has a primary"
+        assert all(server.running and (server.owned or server.copying.up) for server in others), "another is not back"
+
+
+class Scene:
+    """A cluster under a writer, and its hosts. `kill_at` is the effect on a host after which the run dies."""
+
+    def __init__(self, wanted: Topology, product: str = "valkey", version: str = NEW) -> None:
+        self.wanted = replace(wanted, product=product, live=tuple((dict(wanted.live) | LIVE).items()))
+        self.cluster = FakeCluster.of(self.wanted, version=version, settings={"appendonly": "yes", **LIVE})
+        deploy(self.wanted, self.cluster)
+        self.hosts = {name: Host(self, name) for name in sorted({seat.host for seat in wanted.nodes})}
+        self.alone = len(wanted.shards[0].members) == 1
+        self.effects = self.kill_at = 0
+        self.failovers: list[str] = []
+        self.writer = Writer(FakeClient(self.cluster))
+        self.cluster.clock.every(0.1, lambda: self.writer.write(self.cluster.clock.now()))
+        self.cluster.clock.sleep(1)
+
+    def effect(self) -> None:
+        self.effects += 1
+        if self.effects == self.kill_at:
+            raise Killed("after an effect on a host")
+
+    def run(self, job: Job = PATCH, allowed: tuple[str, ...] = ()) -> list[str]:
+        """Returns the forecast."""
+        context = RunContext(self.cluster.transport(), self.cluster.clock, allowed=allowed)
+        turns = earlier_turns({name: host.look() for name, host in self.hosts.items()}, job)
+        servers = ClusterMaintenance(self.wanted, context)
+        servers.settle()
+        rolling = RollingReboot(self.hosts, job, servers, context, turns)
+        forecast = rolling.forecast()
+        try:
+            rolling.carry_out()
+        finally:
+            self.failovers += [step for step in context.record.words if step.startswith("fail over")]
+        rolling.finish()
+        return forecast
+
+    def counts(self) -> set[tuple[int, int]]:
+        return {(host.patches, host.boots) for host in self.hosts.values()}
+
+    def judged(self) -> None:
+        """No write is lost, each zone has a primary, and the notes are gone."""
+        self.cluster.clock.sleep(0.05)
+        assert [flaw for flaw in judge(self.wanted, self.cluster) if "other keys" not in flaw] == []
+        assert set(Counter(server.seat.zone for server in self.cluster.servers if server.owned).values()) == {1}
+        assert [host.note for host in self.hosts.values()] == [None] * len(self.hosts)
+        account = self.writer.check()
+        assert len(account.acknowledged) > 50
+        assert account.lost == ()
+
+
+@pytest.mark.parametrize(
+    "wanted", [topology(3, 1), long(shared_hosts(1)), long(shared_hosts(2))], ids=["6", "3x2", "3x3"]
+)
+@pytest.mark.parametrize(("product", "version"), [long("valkey", NEW), ("redis", "7.0.15")])
+def test_each_host_goes_down_once_and_as_forecast(wanted: Topology, product: str, version: str) -> None:
+    scene = Scene(wanted, product, version)
+    forecast = scene.run()
+    assert scene.counts() == {(1, 1)}
+    assert [
+        part[part.index("fail over") :] for line in forecast for part in line.split(", then ") if "fail over" in part
+    ] == (scene.failovers)
+    scene.judged()
+
+
+@pytest.mark.parametrize("effect", [8, *map(long, (2, 4, 5, 6, 7, 9, 10, 21, 22, 24, 25))])
+def test_a_killed_run_is_resumed_without_repeating_a_host(effect: int) -> None:
+    scene = Scene(shared_hosts(1))
+    scene.kill_at = effect
+    with pytest.raises(Killed):
+        scene.run()
+    scene.run()
+    assert scene.counts() == {(1, 1)}
+    scene.judged()
+
+
+def test_a_run_that_is_killed_while_it_removes_the_notes_repeats_no_host() -> None:
+    done = BootState("new", Note("patch", Turn.DONE, "new"))
+    assert earlier_turns({"a": BootState("new"), "b": done}, PATCH) == {"a": Turn.DONE, "b": Turn.DONE}
+
+
+@pytest.mark.parametrize("note", [Note("another", Turn.DONE, "1"), Note("patch", Turn.DONE, "1", age=2 * 24 * 3600)])
+def test_another_command_or_an_old_run_is_not_resumed(note: Note) -> None:
+    waiting = BootState("2", Note("patch", Turn.WAITING, "2"))
+    assert earlier_turns({"a": BootState("1", note), "b": waiting}, PATCH) == {}
+
+
+def test_the_run_stops_at_a_host_that_stays_down_and_continues_there() -> None:
+    scene = Scene(shared_hosts(1))
+    scene.hosts["host-1"].comes_back = False
+    with pytest.raises(ApplyError, match="host-1"):
+        scene.run()
+    assert [host.patches for host in scene.hosts.values()] == [1, 0, 0]
+    scene.hosts["host-1"].boot()
+    scene.run()
+    assert scene.counts() == {(1, 1)}
+    scene.judged()
+
+
+@pytest.mark.parametrize("asks", [True, long(False)], ids=["reboot", "restart"])
+@pytest.mark.parametrize("wanted", [long(topology(3, 1)), shared_hosts(2)], ids=["6", "3x3"])
+def test_a_primary_gets_a_new_engine_only_after_its_replicas(wanted: Topology, asks: bool) -> None:
+    scene = Scene(wanted, version=OLD)
+    for host in scene.hosts.values():
+        host.offered, host.asks = NEW, asks
+    breaches = set()
+
+    def watch() -> None:
+        for shard in wanted.shards:
+            members = [scene.cluster[seat] for seat in shard.members]
+            if any(s.owned and s.version == NEW for s in members) and sum(s.version == OLD for s in members) > 1:
+                breaches.add(f"{shard.name}: two replicas are older than their primary")
+            if leading.get(shard.name) == NEW and all(s.version == OLD for s in members if s.owned):
+                breaches.add(f"{shard.name} went back to the old engine")
+            leading[shard.name] = next((s.version for s in members if s.owned), leading.get(shard.name, OLD))
+
+    leading: dict[str, str] = {}
+    scene.cluster.clock.every(0.1, watch)
+    scene.run(replace(PATCH, if_needed=True))
+    assert {server.version for server in scene.cluster.servers} == {NEW}
+    assert (scene.counts(), breaches) == ({(1, int(asks))}, set())
+    scene.judged()
+
+
+def test_a_host_whose_engine_is_held_back_is_not_rebooted_under_a_newer_primary() -> None:
+    scene = Scene(topology(3, 1), version=OLD)
+    for name in scene.hosts.keys() - {"host-1"}:
+        scene.hosts[name].offered = NEW
+    with pytest.raises(PlanError, match=r"host-1 has valkey 8\.1\.1, and could not copy host-2"):
+        scene.run()
+    assert scene.hosts["host-1"].boots == 0
+
+
+def test_a_primary_never_hands_over_to_an_older_series() -> None:
+    scene = Scene(topology(3, 1), version=OLD)
+    primary = scene.hosts["host-1"]
+    primary.servers[0].version = NEW
+    scene.hosts = {"host-1": primary}
+    with pytest.raises(PlanError, match="handover-to-older"):
+        scene.run()
+    assert (scene.effects, scene.failovers) == (0, [])
+
+
+def test_without_a_command_only_hosts_that_ask_are_touched() -> None:
+    scene = Scene(topology(3, 1))
+    for host in scene.hosts.values():
+        host.asks = False
+    job = Job("if needed", patches=False, if_needed=True)
+    assert (scene.run(job), scene.effects) == ([], 0)
+    scene.hosts["host-3"].asks = True
+    scene.run(job)
+    assert [name for name, host in scene.hosts.items() if host.boots] == ["host-3"]
+    scene.judged()
+
+
+def test_shards_without_replicas_need_the_consent() -> None:
+    scene = Scene(topology(3, 0))
+    with pytest.raises(PlanError, match="restarts-without-replica"):
+        scene.run()
+    assert scene.effects == 0
+    scene.run(allowed=("restarts-without-replica",))
+    assert scene.counts() == {(1, 1)}
+
+
+def test_a_pause_of_writes_needs_the_consent() -> None:
+    scene = Scene(topology(3, 1))
+    for server in scene.cluster.servers:
+        server.settings["min-replicas-to-write"] = "1"
+    with pytest.raises(PlanError, match="pauses-writes"):
+        scene.run()
+    assert scene.effects == 0
