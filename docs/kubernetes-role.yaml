@@ -39,7 +39,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
-  # To quote servers that do not come back after a restart.
+  # For `shardwright logs`, and to quote servers that do not come back after a restart.
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]

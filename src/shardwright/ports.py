@@ -6,11 +6,12 @@ gets one write and one read per round, however many commands that is.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
 from shardwright.model.endpoint import Endpoint
+from shardwright.model.log import LogLine, LogQuery
 from shardwright.model.report import Finding
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
@@ -260,3 +261,27 @@ class Load(Protocol):
     def stop(self) -> None:
         """Stop calling them, and wait for running calls to end. If a step raised an error, raise it here."""
         ...
+
+
+class Logs(Protocol):
+    """The logs of some processes that are read together: those of a host, or of one container."""
+
+    @property
+    def sources(self) -> tuple[Seat, ...]:
+        """The processes."""
+
+    def recent(self, query: LogQuery) -> list[LogLine]:
+        """At least the lines that `query` asks for. Those of each process are in their order.
+
+        Raises:
+            ShardwrightError: they can't be read.
+        """
+
+    def follow(self) -> Iterator[list[LogLine]]:
+        """Yield the lines after those that `recent` and earlier calls have read. The first list comes at once.
+
+        It may end or fail at any time; call it again to continue. When the caller is gone, nothing keeps running.
+
+        Raises:
+            ShardwrightError: they can't be read any more.
+        """

@@ -183,6 +183,14 @@ def test_a_killed_primary_loses_no_confirmed_write(pods: Pods) -> None:
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
         assert client.get(key) == b"1"
 
+    before, after = (pods.kubectl("logs", name, f"--previous={old}").splitlines() for old in ("true", "false"))
+    ended = pods.kubectl("get", "pod", name, "--output=jsonpath={..lastState.terminated.exitCode}")
+    code, output = pods.run("logs", name, "--json", "-n", "all")
+    assert code == 0, output
+    messages = [json.loads(line)["message"] for line in output.splitlines()]
+    assert f"exit code {ended} " in messages.pop(len(before))
+    assert [message[-5:] for message in messages[: len(before + after)]] == [line[-5:] for line in before + after]
+
 
 def test_a_setting_that_is_read_at_the_start_is_rolled_out_under_a_writer(pods: Pods) -> None:
     old = {p["metadata"]["uid"] for p in json.loads(pods.kubectl("get", "pods", "--output=json"))["items"]}

@@ -18,6 +18,7 @@ import redis
 from tests.kit.certificates import openssl, served_certificate
 from tests.kit.environments import CANARY, ROOT
 from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.logs import following
 from tests.kit.metrics import labels, scrape
 from tests.kit.pods import Pods, import_engine, pods_of
 from tests.kit.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
@@ -165,9 +166,14 @@ def test_pods_that_are_all_deleted_serve_again_without_us(ha: SentinelPods) -> N
     confirmed(ha, "deleted")
     asked = ("get", "pods", "--output=jsonpath={.items[*].status.podIP}")
     addresses = set(ha.pods.kubectl(*asked).split())
-    ha.pods.kubectl("delete", "pods", "--all")
-    with no_write_lost(ha.client):
-        assert everywhere(ha, "deleted")
+    with following(ha.pods.start("logs", "--follow", "-n", "all")) as log:
+        log.wait("Ready to accept connections", times=len(ha.names))
+        ha.pods.kubectl("delete", "pods", "--all")
+        with no_write_lost(ha.client):
+            assert everywhere(ha, "deleted")
+        for name in ha.names:
+            log.wait(f"{name} ", "Ready to accept connections", times=2)
+            log.wait(f"{name}/sentinel ", "Sentinel ID is", times=2)
     assert not addresses & set(ha.pods.kubectl(*asked).split())
 
 

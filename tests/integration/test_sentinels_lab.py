@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -14,6 +15,7 @@ from redis.sentinel import MasterNotFoundError, Sentinel
 from tests.kit.ansible_runs import Played
 from tests.kit.environments import CANARY, Result, client, logs_in
 from tests.kit.lab import Lab, LabHost
+from tests.kit.logs import following
 from tests.kit.waiting import wait_for
 from tests.kit.writer import SINGLE, writing
 
@@ -84,6 +86,15 @@ def through_haproxy(host: LabHost | None) -> str | None:
         return None
 
 
+def say(host: LabHost, text: str) -> None:
+    """Make a server write to its log."""
+    client(host.address, 6379).eval("redis.log(redis.LOG_WARNING, ARGV[1])", 0, text)
+
+
+def follows_journal(host: LabHost) -> bool:
+    return "journalctl" in host.exec("cat /proc/[0-9]*/comm", check=False).stdout.split()
+
+
 def is_proved(result: Result) -> bool:
     return result.code == 0 and "proved: 1 primary, 2 replicas, 3 Sentinels" in result.out
 
@@ -112,24 +123,34 @@ def test_a_lost_host_is_replaced_and_comes_back_as_a_replica(lab: Lab, made: Dep
     old = made.primary()
     assert old is not None
     made.write_everywhere("hello")
-    lab.stop(old.name)
-    wait_for(lambda: made.primary() not in (None, old))
-    new = made.primary()
-    assert made.client.master_for("cache").get("greeting") == b"hello"
-    wait_for(lambda: through_haproxy(new) == "hello")
-    made.client.master_for("cache").set("greeting", "again")
-    found = made.shardwright("status", ".")
-    assert (found.code, "[node-silent]" in found.out) == (1, True), found
+    with following(made.start_shardwright("logs", ".", "--follow", "-n", "all")) as log:
+        say(old, "before the loss")
+        log.wait(f"{old.name}:6379 ", "before the loss")
+        lab.stop(old.name)
+        wait_for(lambda: made.primary() not in (None, old))
+        new = made.primary()
+        assert made.client.master_for("cache").get("greeting") == b"hello"
+        wait_for(lambda: through_haproxy(new) == "hello")
+        made.client.master_for("cache").set("greeting", "again")
+        found = made.shardwright("status", ".")
+        assert (found.code, "[node-silent]" in found.out) == (1, True), found
+        log.wait(f"{new.name}:6379/sentinel", "+switch-master")
 
-    lab.start(old.name)
-    wait_for(lambda: old.address in made.replicas())
+        lab.start(old.name)
+        wait_for(lambda: old.address in made.replicas())
+        wait_for(lambda: through_haproxy(old) == "again")
+        say(old, "after the loss")
+        log.wait(f"{old.name}:6379 ", "after the loss")
+        assert log.count("before the loss") == 1
+        assert follows_journal(old)
+    wait_for(lambda: not any(map(follows_journal, made.hosts.values())), "no journalctl is left")
     again = made.run()
     assert is_proved(again), again
     assert made.primary() == new
     assert client(old.address, 6379).get("greeting") == "again"
 
 
-def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(made: Deployment) -> None:
+def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(lab: Lab, made: Deployment) -> None:
     """Its disk is emptied, the worst that a crash can leave: started as the primary, it would empty the others."""
     old = made.primary()
     assert old is not None
@@ -141,6 +162,28 @@ def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(made
     wait_for(lambda: old.exec(["systemctl", "is-active", SERVER], check=False).stdout.strip() == "active")
     wait_for(lambda: client(old.address, 6379).get("greeting") == "kept")
     assert made.client.master_for("cache").get("greeting") == b"kept"
+
+    say(old, "colour: \x1b[31m")
+    wait_for(lambda: "colour" in old.exec(["journalctl", "--all", "-u", SERVER]).stdout)
+    journal = old.exec(["journalctl", "-o", "cat", "-u", SERVER]).stdout.splitlines()
+    other = next(host for host in made.hosts.values() if host != old)
+    lab.faults.block_port(other, 22, refuse=True)
+    try:
+        found = made.shardwright("logs", ".", "--json", "--since", "1h")
+    finally:
+        lab.faults.heal(other)
+    assert (found.code, f"{other.name} ({other.address}" in found.err) == (3, True), found
+    lines = [json.loads(line) for line in found.out.splitlines()]
+    assert len({(line["server"], line["process"]) for line in lines}) == 4
+    assert [line["time"] for line in lines] == sorted(line["time"] for line in lines)
+    messages = [
+        line["message"] for line in lines if (line["server"], line["process"]) == (f"{old.name}:6379", "server")
+    ]
+    guard = [line for line in journal if line.startswith("shardwright-guard: ")]
+    assert guard
+    assert [message for message in messages if message in guard] == guard
+    assert any(message.startswith("systemd: ") and "status=9/KILL" in message for message in messages)
+    assert any(message.endswith("colour: \x1b[31m") for message in messages)
 
 
 @pytest.mark.long

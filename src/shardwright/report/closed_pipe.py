@@ -8,7 +8,10 @@ from __future__ import annotations
 
 import io
 import os
+import select
 import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, TextIO
 
 
@@ -33,6 +36,18 @@ def outlive_readers() -> None:
         sys.stdout = _patient(sys.stdout)
     if sys.stderr is sys.__stderr__:
         sys.stderr = _patient(sys.stderr)
+
+
+@contextmanager
+def watch_reader() -> Iterator[Callable[[], bool]]:
+    """For a command that prints without end: provides a function that says whether stdout still has a reader."""
+    output = os.dup(1)  # `_Patient` replaces the original
+    poll = select.poll()
+    poll.register(output, select.POLLERR | select.POLLHUP)
+    try:
+        yield lambda: not any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0))
+    finally:
+        os.close(output)
 
 
 def _open_closed() -> None:

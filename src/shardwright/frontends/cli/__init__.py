@@ -20,6 +20,7 @@ from shardwright.frontends.cli.image import image
 from shardwright.frontends.cli.import_data import import_data
 from shardwright.frontends.cli.init import init
 from shardwright.frontends.cli.ledger import ledger
+from shardwright.frontends.cli.logs import logs
 from shardwright.frontends.cli.power import restart, start, stop
 from shardwright.frontends.cli.reconcile import reconcile
 from shardwright.frontends.cli.render_and_adopt import adopt, render
@@ -33,7 +34,7 @@ _GROUPS: dict[str, tuple[click.Command, ...]] = {
     "Start": (init, adopt, import_data, schema),
     "Change a cluster": (plan, deploy, apply, reconcile, remove, prune),
     "Stop and start": (restart, reboot, stop, start),
-    "Check a cluster": (status, verify, drift, drill, storage),
+    "Check a cluster": (status, logs, verify, drift, drill, storage),
     "Use a cluster": (connect, cli, targets, monitoring),
     "Back up": (backup, restore),
     "Build and look up": (render, bundle, image, chart, ledger, explain),

@@ -26,16 +26,20 @@ _FILES_SPARE = 4_096
 
 def service_name(site: Site, process: Process, port: int) -> str:
     """The name of the process on `port` in the service manager."""
-    name = _unit(site, process)
     if site.manager is ServiceManager.SYSTEMD:
-        return f"{name}@{port}.service"
-    return f"{name}-{port}"
+        return systemd_unit(site.spec.name, process.name, port)
+    return f"{_unit(site.spec.name, process.name)}-{port}"
 
 
-def _unit(site: Site, process: Process) -> str:
+def systemd_unit(cluster: str, process: str, port: int) -> str:
+    """The name of the unit of the process on `port`."""
+    return f"{_unit(cluster, process)}@{port}.service"
+
+
+def _unit(cluster: str, process: str) -> str:
     """The common name of all processes of this kind. For servers it has only the cluster's name."""
-    own = "" if process.name == SERVER else f"-{process.name}"
-    return f"shardwright-{site.spec.name}{own}"
+    own = "" if process == SERVER else f"-{process}"
+    return f"shardwright-{cluster}{own}"
 
 
 def _program(site: Site, process: Process) -> str:
@@ -112,7 +116,7 @@ def kernel_files(site: Site, kernel: Iterable[KernelSetting]) -> tuple[File, ...
 
 def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
     """The template unit for all processes of one kind. The instance name is the port."""
-    path, name = f"/etc/systemd/system/{_unit(site, process)}@.service", f"/%i.{process.files[0].name}"
+    path, name = f"/etc/systemd/system/{_unit(site.spec.name, process.name)}@.service", f"/%i.{process.files[0].name}"
     if process.sidecar:
         values = _common(site) | {"role": process.name, "config_name": name}
         return _file(site, path, "systemd/sidecar@.service.j2", values)

@@ -40,6 +40,7 @@ _STARTING = (
 )
 """Status codes of ``/readyz`` while a server starts."""
 WORKERS = 8
+_LONGEST_SILENCE = 60.0
 _REDIRECTIONS = 10
 _BROKEN = (OSError, http.client.HTTPException)
 _CUT = (ConnectionResetError, ssl.SSLEOFError, http.client.IncompleteRead)
@@ -142,6 +143,36 @@ class Api:
         if reply.code != http.client.OK or reply.is_page:
             raise self.error(self._rejection(reply, f"GET {path}"))
         return reply.data[:LONGEST_TEXT].decode("utf-8", "replace")
+
+    def lines(self, path: str, query: Mapping[str, str], *, endless: bool) -> Iterator[bytes]:
+        """Yield the lines of a text as they arrive, on a connection of its own.
+
+        An `endless` text may be silent. It ends without an error after `_LONGEST_SILENCE`, because a dead connection
+        looks the same: ask again.
+
+        Raises:
+            Status: the server rejected the request.
+            OSError: the connection failed.
+        """
+        for renewed in (False, True):
+            login = self.current_login()
+            connection = self.connections.open(login)
+            try:
+                connection.limit(math.inf, SECONDS)
+                with connection.ask("GET", f"{login.path}{path}?{urlencode(query)}") as response:
+                    if response.status == http.client.UNAUTHORIZED and not renewed:
+                        self.log_in_again(login)
+                        continue
+                    if response.status != http.client.OK or "html" in response.getheader("Content-Type", ""):
+                        raise self._rejection(Reply.read(response), f"GET {path}")
+                    connection.limit(math.inf, _LONGEST_SILENCE if endless else SECONDS)
+                    with suppress(*((TimeoutError,) if endless else ())):
+                        yield from _whole_lines(response)
+                    return
+            except http.client.HTTPException as error:
+                raise ConnectionError(str(error) or type(error).__name__) from error
+            finally:
+                self.connections.discard(connection)
 
     def watch(self, kind: str, selector: str, version: str, seconds: float) -> Iterator[Object]:
         """Yield the changes of objects as they happen: ``{"type": "ADDED" | "MODIFIED" | "DELETED", "object": ...}``.
@@ -382,6 +413,16 @@ class Api:
             return ObservationError("kubernetes-unavailable", f"{where}: {status.what} fails: {said}", hint=hint)
         hint = "change what it names in cluster.yml, or the rule of the cluster that refuses it"
         return ApplyError("kubernetes-refused", f"{where}: {status.what}: {said}", hint=hint)
+
+
+def _whole_lines(response: http.client.HTTPResponse) -> Iterator[bytes]:
+    """Unlike `readline`, this raises an error if the response breaks off."""
+    rest = b""
+    while data := response.read1(2**16):
+        *lines, rest = (rest + data).split(b"\n")
+        yield from lines
+    if rest:
+        yield rest
 
 
 def if_allowed(read: Callable[[], A]) -> A | None:
