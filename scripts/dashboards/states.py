@@ -60,8 +60,11 @@ _VANISHED = (
     f"(count by (shard) (last_over_time({members('up')}[1d])) unless {_TARGETS})"
     f" and on () ({_SHARDS} > count({_TARGETS}) or absent({_ANSWERING}))"
 )
-_SENTINELS_MISSING = f"max({every('redis_sentinel_master_sentinels')}) > count({every('redis_sentinel_masters')})"
 _OPINIONS = every("redis_sentinel_master_status")
+_SENTINELS_MISSING = f"max({every('redis_sentinel_master_sentinels')}) > count({_OPINIONS})"
+# A Sentinel that is down has no metric that tells it from a spare, except in the past.
+_SENTINELS = f"{every('up')} and on (host, instance) last_over_time({every('redis_sentinel_masters')}[1d])"
+_UNWATCHED = f"({_SENTINELS}) unless on () {_OPINIONS} == 1"
 # If only the exporter of a primary is down, its replicas still have a link to it.
 _NO_PRIMARY = f"{_TARGETS} unless on (shard) {PRIMARIES} unless on (shard) {members('redis_master_link_up')} == 1"
 
@@ -71,7 +74,7 @@ HEALTH = (
     State("Two primaries", RED, f"{_per_shard(PRIMARIES)} > 1"),
     State("Slots not served", RED, f"{members('redis_cluster_slots_ok')} < 16384", overall=True),
     State("Cluster down", RED, f"{members('redis_cluster_state')} == 0"),
-    State("Sentinels see no primary", RED, f"max({_OPINIONS}) == 0", overall=True),
+    State("Sentinels see no primary", RED, _UNWATCHED, overall=True),
     State("Sentinels disagree", RED, f"count(count by (master_address) ({_OPINIONS})) > 1", overall=True),
     State("Sentinels lack a quorum", RED, f"{every('redis_sentinel_master_ckquorum_status')} == 0", overall=True),
     State("Not saving", RED, _NOT_SAVING),

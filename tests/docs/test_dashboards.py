@@ -185,7 +185,8 @@ def test_silence_is_never_healthy_or_empty(tmp_path: Path) -> None:
     def state(text: str, instance: str = "cache-shard-2-0") -> Json:
         return shows(SERVER["State"], {"{}": text}, "cache", host="", instance=instance)
 
-    before = healthy() | SIZE
+    sentinels = {sample("redis_sentinel_masters", f"sentinel-{number}", "ha"): 1 for number in (1, 2, 3)}
+    before = healthy() | SIZE | sentinels
     all_lost = [
         shows(OVERVIEW["Health"], {"{}": "Nothing answers"}, "cache"),
         shows(OVERVIEW["Shards"], {f'{{shard="{name}"}}': "No primary" for name in SHARDS["cache"]}, "cache"),
@@ -197,7 +198,10 @@ def test_silence_is_never_healthy_or_empty(tmp_path: Path) -> None:
         SIZE, 2
     )
     others = {f'{{shard="shard-{number}"}}': "Healthy" for number in (1, 3)}
-    no_sentinel = changed(0, "up{", "sentinel-2")
+    one_sentinel_down = changed(0, "up{", "sentinel-2")
+    sentinels_down = without(before, "redis_", 'instance="sentinel-')
+    sentinels_empty = without(before, "redis_sentinel_master_") | dict.fromkeys(sentinels, 0)
+    unwatched = first_screen("ha", "Sentinels see no primary", None)
     judge(
         tmp_path,
         [
@@ -213,7 +217,12 @@ def test_silence_is_never_healthy_or_empty(tmp_path: Path) -> None:
             case("a server is down", changed(0, "redis_up", PRIMARY), [state("Down")]),
             case("an exporter is down", without(before, PRIMARY) | {DOWN: 0}, [state("Exporter down")]),
             case("a link is down", changed(0, "link_up", REPLICA), [state("Replica, no link", "cache-shard-2-1")]),
-            case("a Sentinel is down", no_sentinel, first_screen("ha", "Sentinel or spare down", None)),
+            case("a Sentinel is down", one_sentinel_down, first_screen("ha", "Sentinel or spare down", None)),
+            case("all Sentinels are down", sentinels_down, unwatched, before),
+            case("the Sentinels watch nothing", sentinels_empty, unwatched, before),
+            case(
+                "the Sentinels were removed", without(before, '"sentinel-'), first_screen("ha", "Healthy", None), before
+            ),
         ],
     )
 

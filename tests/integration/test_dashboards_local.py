@@ -233,6 +233,18 @@ def shows_the_failover(seen: Watched, old: int, new: int) -> None:
     until(lambda: [seen.screen(old).tile(title) for title in ("State", "Keys")], ["Down", "unknown"])
 
 
+def tells_pods_of_the_same_name_apart(seen: Watched, primary: int) -> None:
+    """Scrape one exporter a second time, with the labels that the PodMonitor and the Operator give a pod."""
+    labels = {"cluster": seen.local.name, "namespace": "shop", "pod": "server-0", "host": "node-1", "shard": "server"}
+    target = {"targets": [instance(primary)], "labels": labels | {"container": "exporter"}}
+    (seen.local.directory / "monitoring/targets/pods.json").write_text(json.dumps([target]))
+    until(lambda: Screen(seen.source, "overview").choices["namespace"], ["(no namespace)?", "shop"])
+    pods, pod = (Screen(seen.source, name, namespace="shop") for name in ("overview", "server"))
+    assert (pod.choices["host"], pod.choices["instance"]) == (["node-1"], [instance(primary)])
+    until(lambda: {name: row["State"] for name, row in pods.table("Servers", "pod").items()}, {"server-0": "Primary"})
+    until(lambda: pod.tile("Keys"), seen.servers[primary].dbsize)
+
+
 def test_a_cluster_under_load_and_through_a_failover(local: Local) -> None:
     with watched(local, "shards: 3\nreplicas: 1", local.ports) as seen:
         for server in seen.servers.values():  # the test decides when there is a failover
@@ -288,6 +300,7 @@ def test_sentinels_under_load_and_through_a_failover(local: Local) -> None:
             until(lambda: len(seen.primaries()), 1)
             shows_the_failover(seen, old, *seen.primaries())
 
+        tells_pods_of_the_same_name_apart(seen, *seen.primaries())
         for sentinel in sentinels[1:]:
             os.kill(sentinel.info()["process_id"], signal.SIGKILL)
         until(seen.first_screen, ("Sentinels lack a quorum", 3, {"cache": "Server down"}))

@@ -30,11 +30,10 @@ def exporter_of(spec: ClusterSpec) -> Sidecar:
 def targets(session: Session) -> list[dict[str, Any]]:
     """One entry for each exporter, with the labels cluster, host and shard.
 
-    Exporters of Sentinels and spare servers have no shard.
+    Exporters of Sentinels and spare servers have no shard. If no server answers, the shards are those of a first deploy.
 
     Raises:
         PlanError: ``exporters-off``: `cluster.yml` has no exporters.
-        ObservationError: no server answered, so their shards are unknown.
     """
     environment = session.environment
     exporter = exporter_of(environment.spec)
