@@ -162,7 +162,7 @@ def test_the_wheel_has_the_chart(me: Newcomer) -> None:
 
 def test_the_wheel_writes_the_dashboards(me: Newcomer) -> None:
     spec = "{name: cache, platform: kubernetes, engine: valkey, shards: 3, exporter: {image: 'exporter:1'}, "
-    (me.folder / "cluster.yml").write_text(spec + "kubernetes: {image: 'valkey/valkey:9.0.0'}}")
+    (me.folder / "cluster.yml").write_text(spec + "kubernetes: {image: 'valkey/valkey:9.0.0'}, security: {open: true}}")
     code, said = me.types(f"shardwright monitoring . --out out && diff -r out/dashboards {ROOT}/docs/grafana")
     assert code == 0, said
 
