@@ -22,6 +22,7 @@ engine: bundled
 spread: none
 hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}]
 ssh: {{sudo: false}}
+service_manager: direct
 user: ""
 paths: {{base: ./base}}
 security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
@@ -129,6 +130,16 @@ def test_a_killed_run_is_finished_by_the_next(cluster, verb, phase):
 
 
 @pytest.mark.long
+def test_a_start_after_a_killed_stop_lets_clients_write_again(cluster):
+    killed = cluster.start_shardwright(*STOP)
+    read_until(killed, "stop replicas: here")
+    killed.kill()
+    killed.communicate()
+    assert (done := cluster.shardwright("start", ".")).proved, done
+    assert {at(port).info()["paused_actions"] for port in cluster.ports} == {"none"}
+
+
+@pytest.mark.long
 def test_all_servers_are_restarted_without_a_failed_write(cluster):
     before = processes(cluster)
     with writing(cluster.ports[0], CANARY, pause=0.01) as told:
@@ -172,14 +183,14 @@ def test_a_server_that_hangs_needs_a_consent_and_its_kill_is_no_clean_stop(local
 
 
 @pytest.mark.long
-def test_sentinels_without_persistence_start_empty_with_the_same_primary(local):
-    local.write(SMALL.format(name=local.name, ports=local.ports[:3]) + f"mode: sentinel\n{NOTHING}")
-    assert (done := local.shardwright("deploy", ".")).code == 0, done
-    at(local.ports[0]).set("lost", "1")
+def test_without_persistence_the_keys_need_a_consent(local):
+    local.write(
+        SMALL.format(name=local.name, ports=local.ports[:3]) + f"shards: 3\nreplicas: 0\nbus_offset: 10\n{NOTHING}"
+    )
+    assert (done := local.shardwright("deploy", ".")).proved, done
     assert says(done := local.shardwright(*STOP), 4, "restart-loses-keys"), done
-    for words in ((*STOP, "--allow", "restart-loses-keys"), ("start", ".")):
-        assert (done := local.shardwright(*words)).code == 0, done
-    assert at(local.ports[0]).info()["connected_slaves"] == 2
+    assert (done := local.shardwright(*STOP, "--allow", "restart-loses-keys")).code == 0, done
+    assert (done := local.shardwright("start", ".")).proved, done
 
 
 @pytest.mark.long

@@ -40,6 +40,7 @@ _ENDED_BY = {
     "pods-missing": Command.DEPLOY,
     "reboot-undeployed": Command.DEPLOY,
     "reboot-unhealthy": Command.DEPLOY,
+    "deployment-stopped": Command.START,
     "restore-not-empty": Command.REMOVE,
     "backups-unreadable": Command.BACKUP,
     "backup-incomplete": Command.BACKUP,

@@ -12,9 +12,9 @@ REPLICA = {"role": "slave", "master_link_status": "up", "slave_repl_offset": "9"
 SAVES = {"save": "3600 1", "shutdown-on-sigterm": "default"}
 
 
-def codes(*infos, settings=SAVES, silences=None, sharded=False):
+def codes(*infos, settings=SAVES, silences=None, sharded=False, aof=False):
     copies = {seat: copy_state(info, settings) for seat, info in zip((A, B), infos, strict=False)}
-    return [(hazard.code, hazard.subject) for hazard in stop_hazards(copies, silences or {}, sharded=sharded)]
+    return [(hazard.code, hazard.subject) for hazard in stop_hazards(copies, silences or {}, sharded=sharded, aof=aof)]
 
 
 @pytest.mark.parametrize(
@@ -36,6 +36,7 @@ def test_doubts_about_the_newest_copy_need_a_consent():
     assert codes(PRIMARY, REPLICA | {"master_link_status": "down"}) == [("discards-writes", B.name)]
     assert codes(PRIMARY | {"rdb_last_bgsave_status": "err"}, REPLICA) == [("discards-writes", A.name)]
     assert codes(PRIMARY, silences={B: Silence(B, "timed-out", "no answer")}) == [("discards-writes", B.name)]
+    assert codes(PRIMARY, REPLICA, aof=True) == [("discards-writes", A.name)]
     assert codes(PRIMARY, PRIMARY) == [("discards-writes", A.name)]
     assert codes(PRIMARY, PRIMARY, sharded=True) == []
 

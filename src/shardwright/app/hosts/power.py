@@ -16,6 +16,7 @@ from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.changes import power
 from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
 from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection, unreadable
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
@@ -56,15 +57,12 @@ class HostPower:
 
     def stop(self, title: str, seats: Collection[Seat], *, last: bool = False) -> None:
         """See `Power.stop`. The last call also keeps a boot from starting what was down before."""
-        empties = last and not self._persists
 
         def changes(host: HostInspection) -> Sequence[Change]:
             blueprint, state = host.blueprint_and_state
             chosen = [one for one in _processes(host) if one.spoken_to in seats]
-            down = power.dormant(blueprint, state) if last else []
-            return *power.stop_changes(blueprint, down, empties=False), *power.stop_changes(
-                blueprint, chosen, empties=empties
-            )
+            chosen += power.dormant(blueprint, state) if last else []
+            return (stop_change(blueprint, chosen),) if chosen else ()
 
         self.site.change(self.session, title, changes)
         if not last or not seats or self.session.request.dry:
@@ -86,11 +84,10 @@ class HostPower:
             raise error
         stopped = [one.spoken_to for host in hosts for one in _processes(host) if not _runs(one, host)]
         roles = {seat: role for seat, role in self._last_roles().items() if seat in stopped}
-        in_order = ("primary", "allowed") if self._persists else ("allowed",)
-        primaries = [seat for seat, role in roles.items() if role in in_order]
+        primaries = [seat for seat, role in roles.items() if role == "primary"]
         replicas = [seat for seat, role in roles.items() if role == "replica"]
         yield "start primaries", primaries
-        if len(primaries) + len(replicas) < len(roles):
+        if "crashed" in roles.values():
             yield "start all others", [seat for seat in stopped if seat not in primaries]
         else:
             yield "start replicas", replicas
@@ -108,11 +105,6 @@ class HostPower:
     def end_stop(self) -> None:
         """See `Power.end_stop`."""
         self.site.change(self.session, "enable services", lambda h: tuple(power.enable_changes(*h.blueprint_and_state)))
-
-    @property
-    def _persists(self) -> bool:
-        persistence = self.session.environment.spec.persistence
-        return bool(persistence.aof or persistence.save)
 
     def _last_roles(self) -> dict[Seat, str]:
         def read(host: HostInspection) -> dict[Seat, str]:

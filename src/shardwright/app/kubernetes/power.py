@@ -24,11 +24,11 @@ GUARD_SECONDS = 30.0
 
 @dataclass(frozen=True, slots=True)
 class PodPower:
-    """See `Power`. `_stopped` has the pods that this run has stopped, or would have."""
+    """See `Power`. `_done` has the pods that this run has stopped or started, or would have."""
 
     platform: KubernetesPlatform
     session: Session
-    _stopped: set[str] = field(default_factory=set)
+    _done: set[str] = field(default_factory=set)
 
     @property
     def sentinels_stay(self) -> bool:
@@ -60,14 +60,15 @@ class PodPower:
         if deleting := [found.name for found in sets if found.deletes_claims]:
             text = f"StatefulSet {deleting[0]} has whenScaled: Delete, so a stop would delete its volumes"
             raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  sets it back to Retain")
-        running = {seat.name for seat in self.running()} - self._stopped
+        running = {seat.name for seat in self.running()} - self._done
         names = {seat.name for seat in seats}
-        self._stopped.update(names)
+        self._done.update(names)
         leaving = set(names)
         with self._phase(title, seats):
             for found in sets:
                 ordinals = [n for n in found.ordinals if found.pod(n) in running]
                 staying = [n for n in ordinals if found.pod(n) not in names]
+                # A range has no gaps, so pods between two that stay end with the last ones.
                 leaving -= {found.pod(n) for n in range(min(staying, default=0), max(staying, default=0))}
                 primaries = ordinals if last else staying
                 primary = primaries[0] if len(primaries) == 1 else found.primary
@@ -77,14 +78,9 @@ class PodPower:
                 self._await_end(title, None if last else leaving)
 
     def start_order(self) -> Iterator[tuple[str, Sequence[Seat]]]:
-        """See `Power.start_order`.
-
-        Without persistence, the guard of a primary waits for the Sentinels of the other pods, so all start together.
-        """
-        sets, spec = self._sets_to_start(), self.platform.spec
-        together = self.sentinels_stay and not (spec.persistence.aof or spec.persistence.save)
-        known = (found.pod(found.primary) for found in sets if found.primary is not None)
-        primaries = [] if together else [*known]
+        """See `Power.start_order`."""
+        sets = self._sets_to_start()
+        primaries = [found.pod(found.primary) for found in sets if found.primary is not None]
         others = [pod for found in sets for pod in map(found.pod, range(self._members(found))) if pod not in primaries]
         yield "start primaries", [Seat(name, "") for name in primaries]
         yield "start replicas" if primaries else "start pods", [Seat(name, "") for name in others]
@@ -92,12 +88,11 @@ class PodPower:
     def start(self, title: str, seats: Collection[Seat]) -> None:
         """See `Power.start`."""
         names = {seat.name for seat in seats}
+        self._done.update(names)
         with self._phase(title, seats):
             for found in self._sets_to_start():
-                ordinals = {*found.ordinals, *(n for n in range(self._members(found)) if found.pod(n) in names)}
-                if self.session.request.dry and ordinals != {*found.ordinals} and found.primary is not None:
-                    ordinals.add(found.primary)
-                if ordinals != {*found.ordinals}:
+                ordinals = {*found.ordinals, *(n for n in range(self._members(found)) if found.pod(n) in self._done)}
+                if any(found.pod(n) in names for n in ordinals.difference(found.ordinals)):
                     self._scale(found, ordinals, found.primary)
             if names and not self.session.request.dry:
                 self._await_start(names)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from shardwright.app.restore.unfinished import unfinished_findings
 from shardwright.app.session import Session
-from shardwright.modes.replication.control.last_writes import await_loaded
+from shardwright.modes.replication.control.last_writes import await_loaded, release_writes
 
 
 def start(session: Session) -> None:
@@ -19,15 +19,16 @@ def start(session: Session) -> None:
     power = session.site.power(session)
     for title, seats in power.start_order():
         power.start(title, seats)
-        if not session.request.dry:
+        if not session.request.dry:  # all servers: a killed run may have started some
             with session.context() as context:
-                await_loaded(filter(power.is_server, seats), context)
+                await_loaded(session.environment.servers.nodes, context)
     power.end_stop()
     if session.request.dry:
         session.notes += [] if session.pending else [f"nothing of {session.environment.spec.name} is stopped"]
         return
     session.find_servers()
     with session.context() as context:
+        release_writes(session.environment.servers.nodes, context.transport)
         session.mode.await_ready(context)
         findings = (*session.findings(), *unfinished_findings(session, context.transport))
         session.prove(session.mode.verify(context, extra_findings=findings))

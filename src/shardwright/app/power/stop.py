@@ -59,7 +59,7 @@ def _allowed_copies(session: Session, servers: Collection[Seat], context: RunCon
         PlanError: ``hazard-not-allowed``.
     """
     spec, (copies, silences) = session.environment.spec, read_copies(servers, context.transport)
-    hazards = [*stop_hazards(copies, silences, sharded=spec.mode.sharded)]
+    hazards = [*stop_hazards(copies, silences, sharded=spec.mode.sharded, aof=spec.persistence.aof)]
     if servers:
         text = f"{spec.name} serves no client until you start it again: {listed(sorted(servers))}"
         hazards.insert(0, Hazard("stops-servers", spec.name, text))

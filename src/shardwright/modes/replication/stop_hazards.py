@@ -29,6 +29,7 @@ class CopyState:
         keys: the number of its keys.
         offset: its replication offset in bytes.
         acknowledged: the offset of each linked replica, as far as this server knows.
+        aof_enabled: whether it writes an append-only file.
         saves: whether it writes all its data to disk before it exits.
         failing: why it can't write to its disk, in words; empty if it can.
     """
@@ -38,6 +39,7 @@ class CopyState:
     keys: int = 0
     offset: int = 0
     acknowledged: tuple[int, ...] = ()
+    aof_enabled: bool = False
     saves: bool = True
     failing: tuple[str, ...] = ()
 
@@ -55,15 +57,19 @@ def copy_state(info: Mapping[str, str], settings: Mapping[str, str]) -> CopyStat
         keys=sum(int(found[1]) for found in databases if found),
         offset=number(info, "master_repl_offset"),
         acknowledged=tuple(int(found[1]) for found in replicas if found),
+        aof_enabled=info.get("aof_enabled") == "1",
         saves=info.get("aof_enabled") == "1" or snapshot,
         failing=disk_failures(info, settings),
     )
 
 
 def stop_hazards(
-    copies: Mapping[Seat, CopyState], silences: Mapping[Seat, Silence], *, sharded: bool
+    copies: Mapping[Seat, CopyState], silences: Mapping[Seat, Silence], *, sharded: bool, aof: bool
 ) -> Iterator[Hazard]:
-    """The hazards of stopping these servers, which all run. `sharded`: whether several primaries are normal."""
+    """The hazards of stopping these servers, which all run.
+
+    `sharded`: whether several primaries are normal. `aof`: whether they start from their append-only files.
+    """
     primaries = {seat: copy for seat, copy in copies.items() if copy.is_primary}
     for seat, copy in primaries.items():
         if not copy.saves:  # even without keys: clients may write until the stop
@@ -73,6 +79,8 @@ def stop_hazards(
     for seat, copy in copies.items():
         if copy.failing:
             doubts[seat] = f"can't write to its disk ({', '.join(copy.failing)})"
+        elif aof and copy.is_primary and not copy.aof_enabled:
+            doubts[seat] = "runs with appendonly no, but would start from an older append-only file"
         elif not copy.linked:
             doubts[seat] = "has no link to its primary, which may have failed"
     for seat, doubt in doubts.items():

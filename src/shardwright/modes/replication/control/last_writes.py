@@ -78,8 +78,13 @@ def writes_paused(primaries: Collection[Seat], context: PauseContext) -> Iterato
         _wait("pause writes", CATCH_UP_LIMIT, lambda: _behind(primaries, transport), context)
         yield
     except BaseException:
-        transport.ask(dict.fromkeys(primaries, (RELEASE_WRITES,)), timeout=TIMEOUT)
+        release_writes(primaries, transport)
         raise
+
+
+def release_writes(seats: Iterable[Seat], transport: Transport) -> None:
+    """End the pause of a stop that failed or was killed. Does nothing to a server without a pause."""
+    transport.ask(dict.fromkeys(seats, (RELEASE_WRITES,)), timeout=TIMEOUT)
 
 
 def await_loaded(seats: Iterable[Seat], context: WaitContext) -> None:

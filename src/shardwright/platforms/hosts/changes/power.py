@@ -1,4 +1,4 @@
-"""The changes that stop and start a whole deployment on one host, and the question that comes before a start. Pure.
+"""What runs on a host around the stop of a whole deployment, and the changes that start it again. Pure.
 
 Nothing records a stop. The services are disabled, and the data directory of each server says what it was.
 """
@@ -6,12 +6,11 @@ Nothing records a stop. The services are disabled, and the data directory of eac
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
-from shardwright.platforms.hosts.changes.actions import EnableInstances, Remove, StartInstances
+from shardwright.platforms.hosts.changes.actions import EnableInstances, StartInstances
 from shardwright.platforms.hosts.changes.plan import Change, Stage
-from shardwright.platforms.hosts.changes.removal import Removal, stop_change
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
@@ -31,20 +30,6 @@ def dormant(blueprint: Blueprint, state: HostState) -> list[Instance]:
     """The processes that don't run, but that a boot would start."""
     idle = (one for one in (*blueprint.instances, *blueprint.sidecars) if not is_busy(one, blueprint, state))
     return [one for one in idle if state.unit(one.service).enabled == "enabled"]
-
-
-def stop_changes(blueprint: Blueprint, instances: Sequence[Instance], *, empties: bool) -> Iterator[Change]:
-    """Stop these processes, also for the next boot.
-
-    With `empties`, they are the last servers of a deployment that keeps nothing on disk. The guard would wait for a
-    replica with newer data before their next start, and there can be none.
-    """
-    if instances:
-        yield stop_change(blueprint, instances)
-    for one in instances if empties else ():
-        if one in blueprint.servers:
-            words = ("guarded", blueprint.guard, "allow", str(one.endpoint.port))
-            yield Change(Removal.SERVICES, f"let {one.name} start empty", Remove(words))
 
 
 def start_changes(blueprint: Blueprint, instances: Iterable[Instance]) -> Iterator[Change]:
