@@ -107,6 +107,18 @@ def test_the_hint_gives_back_the_rights(whole: Machine, code: str, rules: str) -
     assert not problems(whole)
 
 
+def test_a_key_too_large_to_restore_is_found_in_any_database(whole: Machine) -> None:
+    await_clean(whole)
+    tell(whole, "p", "EVAL \"redis.call('SELECT', 3) redis.call('SETRANGE', 'large', 18000000, 'x')\" 0")
+    try:
+        assert "key-too-large" not in problems(whole)
+        tell(whole, "p", "CONFIG SET proto-max-bulk-len 17mb")
+        assert problems(whole)["key-too-large"].endswith(f":{whole.ports[0]} -n 3 --memkeys")
+    finally:
+        tell(whole, "p", "CONFIG SET proto-max-bulk-len 512mb")
+        tell(whole, "p", "EVAL \"redis.call('SELECT', 3) redis.call('DEL', 'large')\" 0")
+
+
 def test_a_sentinel_at_a_wrong_address_is_found_and_the_hint_repairs_it(whole: Machine) -> None:
     """The others replace its address, so their counts stay right. Two of three still make a quorum."""
     await_clean(whole)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -74,3 +75,21 @@ def test_one_pod_with_tls_an_exporter_a_node_port_and_a_backup(made: SentinelPod
     port = pods.kubectl("get", "service", "cache-outside", "--output=jsonpath={.spec.ports[0].nodePort}")
     node = pods.kubectl("get", "pod", "cache-server-0", "--output=jsonpath={.status.hostIP}")
     assert redis.Redis(node, int(port), password=CANARY, socket_timeout=10).get("greeting") == b"hello"
+
+
+@pytest.mark.long
+def test_a_pod_without_room_for_a_fork_gets_a_warning(made: SentinelPods) -> None:
+    pods = made.pods
+    limit = ("  storage:", "  resources: {limits: {memory: 200Mi}}\n  storage:")
+    pods.write((MODE[0], "mode: standalone\nsettings: {maxmemory: 100mb}"), limit)
+    assert ALONE in made.deploy()
+    server = made.at("cache")
+    server.config_set("maxmemory", 0)
+    for resident, warned in ((150, False), (168, True)):
+        while server.info("memory")["used_memory_rss"] < resident << 20:
+            server.rpush("list", os.urandom(65_000))
+            time.sleep(0.002)  # the server reads its size ten times a second
+        _, said = pods.run("status")
+        assert ("[fork-lacks-memory]" in said, "of 200.0 MiB are free in its container" in said) == (warned, warned), (
+            said
+        )

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -23,6 +24,16 @@ def kill_for_memory(pid: int, server: redis.Redis, key: str) -> None:
         server: a client that does not retry.
         key: a key that the server owns.
     """
+    with limited(pid, 16 << 20) as group:
+        with pytest.raises(redis.ConnectionError):
+            server.set(key, "x" * (64 << 20))
+        counts = dict(line.split() for line in (group / "memory.oom_control").read_text().splitlines())
+        assert int(counts["oom_kill"]) > 0, "the server has ended for another reason"
+
+
+@contextmanager
+def limited(pid: int, more: int) -> Iterator[Path]:
+    """Put a process into a cgroup in which it may take `more` bytes. It must end before the context does."""
     group = MEMORY / f"shardwright-test-{pid}"
     try:
         group.mkdir()
@@ -30,13 +41,10 @@ def kill_for_memory(pid: int, server: redis.Redis, key: str) -> None:
         pytest.skip(f"no group of processes with a limit can be made here: {error}")
     processes = group / "cgroup.procs"
     try:
-        (group / "memory.limit_in_bytes").write_text(str(16 << 20))
+        (group / "memory.limit_in_bytes").write_text(str(more))
         (group / "memory.swappiness").write_text("0")
         processes.write_text(str(pid))
-        with pytest.raises(redis.ConnectionError):
-            server.set(key, "x" * (64 << 20))
-        counts = dict(line.split() for line in (group / "memory.oom_control").read_text().splitlines())
-        assert int(counts["oom_kill"]) > 0, "the server has ended for another reason"
+        yield group
     finally:
         wait_for(lambda: not processes.read_text())
         group.rmdir()

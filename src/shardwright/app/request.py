@@ -194,7 +194,7 @@ OPTIONS: Mapping[str, Option] = {
     "identity": Option(_path, "FILE", "Private key that decrypts the backup."),
     "signers": Option(_path, "FILE", "Refuse a backup that none of these ssh keys has signed."),
     "server": Option(_path, "FILE", "Server program on this machine that reads snapshots. Default: the bundled one."),
-    "deep": Option(read_switch, "", "Compare every key of each replica with its primary, not only a sample."),
+    "deep": Option(read_switch, "", "Check every key, not only a sample: its size, and that replicas have it."),
     "confirm_data": Option(_text, "NAME", "The cluster's name, to delete its data, too."),
     "keep": Option(_keep, "N", "How many backups, or unused versions of the engine, stay."),
     "drill": Option(_drill, "KIND", "What to break: process, host or zone. Default: process."),

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from shardwright.engines.snapshot_formats import readers_of, reads
-from shardwright.engines.values import bytes_of
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import PlanError
 from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.server.limits import largest_value
 
 SETTINGS = ("databases", "cluster-databases", "proto-max-bulk-len", "client-query-buffer-limit", "rdb-version-check")
 """The settings that decide what a server takes."""
@@ -51,8 +51,7 @@ class RestoreTarget:
     @property
     def largest_value(self) -> int:
         """The bytes of the largest value that a client may send."""
-        defaults = {"proto-max-bulk-len": 512 << 20, "client-query-buffer-limit": 1 << 30}
-        return min(bytes_of(self.settings.get(name, "")) or default for name, default in defaults.items())
+        return largest_value(self.settings)
 
     def reads(self, number: int) -> bool:
         """Return whether it may accept values of this RDB format."""

@@ -9,7 +9,7 @@ from shardwright.model.backup import CopyShard
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import size
-from shardwright.modes.replication.sync_memory import FORK_SHARE
+from shardwright.server.fork_memory import FORK_SHARE
 from shardwright.server.load import ServerLoad
 
 

@@ -35,7 +35,10 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class MemberRow:
-    """One node in a table. `lag` is bytes behind its primary (0 for a primary, None if unknown), `memory` in bytes."""
+    """One node in a table. `lag` is bytes behind its primary (0 for a primary, None if unknown).
+
+    `memory` is the bytes that it uses, and `resident` those that its process has in RAM.
+    """
 
     node: str
     address: str
@@ -48,6 +51,7 @@ class MemberRow:
     lag: int | None
     keys: int
     memory: int = 0
+    resident: int = 0
 
 
 @dataclass(frozen=True, slots=True)

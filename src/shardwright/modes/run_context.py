@@ -44,7 +44,7 @@ class RunContext:
         record: what the run has done to the servers.
         require_lock: fails if the run has lost its lock.
         left_out: hosts that the run does not change.
-        deep: whether to compare every key of each replica with its primary, not only a sample.
+        deep: whether to compare every key of each replica with its primary, and to measure it; not only a sample.
         look_again: asks for another run after so many seconds. Without it, this run waits for that time itself.
     """
 

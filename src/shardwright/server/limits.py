@@ -4,9 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 
 MAXCLIENTS = "maxclients"
+SMALL_DATA = 16 << 20
+"""A server with fewer bytes in use gets no early warning about its data."""
+VALUE_LIMITS = {"proto-max-bulk-len": 512 << 20, "client-query-buffer-limit": 1 << 30}
+"""The settings that limit the size of a value in a command, with their defaults."""
 DISK_HINT = (
     "make room or repair the disk there (df -h, dmesg), or, if its log says that it can't fork, run sysctl "
     "vm.overcommit_memory=1; then on that node: BGSAVE, and BGREWRITEAOF if it keeps an append-only file; don't restart "
@@ -47,6 +52,11 @@ def memory_limit(settings: Mapping[str, str]) -> int:
     """Return a server's `maxmemory` in bytes, from its settings; 0 if it has no limit."""
     text = settings.get("maxmemory", "0")
     return int(text) if text.isdecimal() else 0
+
+
+def largest_value(settings: Mapping[str, str]) -> int:
+    """Return the bytes of the largest value that a client may send to a server with these settings."""
+    return min(bytes_of(settings.get(name, "")) or default for name, default in VALUE_LIMITS.items())
 
 
 def replicas_to_write(settings: Mapping[str, str]) -> int:

@@ -40,6 +40,7 @@ class ServerLoad:
         idle: seconds since the last command of each client that `timeout` can disconnect; empty if not asked for.
         outputs: class and bytes of the output buffers of replicas and subscribers; empty if not asked for.
         evicted: keys that were evicted since the start.
+        resident: bytes of the process in RAM, including fragmentation.
     """
 
     databases: Mapping[int, int] = field(default_factory=dict)
@@ -57,6 +58,7 @@ class ServerLoad:
     idle: tuple[int, ...] = ()
     outputs: tuple[tuple[str, int], ...] = ()
     evicted: int = 0
+    resident: int = 0
 
     @property
     def keys(self) -> int:
@@ -83,6 +85,7 @@ class ServerLoad:
             backlog=_number(info, "repl_backlog_size"),
             snapshot_failed=info.get("rdb_last_bgsave_status") == "err",
             evicted=_number(info, "evicted_keys"),
+            resident=_number(info, "used_memory_rss"),
         )
 
     def with_clients(self, client_list: Sequence[str]) -> ServerLoad:

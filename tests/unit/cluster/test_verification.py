@@ -423,3 +423,18 @@ def test_a_failover_is_no_defect() -> None:
     primary = found.shards[0].primary
     assert primary is not None
     assert primary.address == f"127.0.0.1:{nodes(VERSION, 'formed')[3].port}"
+
+
+@pytest.mark.parametrize(
+    ("usual", "largest", "warned"), [(0, 255, False), (0, 256, True), (1000, 1999, False), (1000, 2000, True)]
+)
+def test_a_shard_is_oversized_with_twice_the_data_and_256_mib_more(usual: int, largest: int, warned: bool) -> None:
+    state = merge_views(seen())
+    sizes = {seat: largest if seat == at(0) else usual for seat in state.nodes}
+    filled = {
+        seat: replace(node, view=replace(node.view, load=replace(node.view.load, dataset=sizes[seat] << 20)))
+        for seat, node in state.nodes.items()
+    }
+    found = verify(topology(VERSION), replace(state, nodes=filled))
+    assert found.healthy
+    assert [f.code for f in found.findings].count("shard-oversized") == warned

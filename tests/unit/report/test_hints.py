@@ -44,6 +44,7 @@ PROSE = {
 """What follows the program's name where a sentence is about it."""
 FOREIGN = {
     "--from-file",
+    "--memkeys",  # redis-cli
     *("--ask-become-pass", "--check", "--tags", "--list"),  # ansible
     *("--force-reinstall", "--no-build-isolation", "--no-deps", "--only-binary", "--platform"),  # pip
     *("--find-links", "--no-index", "--wheel-dir", "--python"),  # pip, uv

@@ -13,6 +13,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.start_state import StartState
 from shardwright.platforms.hosts.state.host_findings import HostSummary
+from shardwright.platforms.hosts.state.memory_rooms import rooms_of
 from shardwright.platforms.hosts.state.moved_names import CONSENT, moved_names
 from shardwright.platforms.hosts.state.older_engines import older_engines
 from shardwright.platforms.hosts.state.stale_sentinels import stale_sentinels
@@ -29,12 +30,14 @@ def host_summaries(spec: ClusterSpec, results: HostResults) -> tuple[HostSummary
 
 def _told(name: str, results: Sequence[Mapping[str, Any]]) -> HostSummary:
     clocks = [(float(r["clock"][0]), float(r["clock"][1])) for r in results if "clock" in r]
+    memory = {server: rows for r in results for server, rows in r.get("memory", {}).items()}
     return HostSummary(
         name,
         looked=any("wanted" in r for r in results),
         notes=tuple((code, text) for r in results for code, text in r.get("notes", ())),
         clock=clocks[-1] if clocks else None,
         changes=tuple(text for r in results for text in r.get("done", ())),
+        memory=tuple((server, rooms_of(rows)) for server, rows in memory.items()),
     )
 
 

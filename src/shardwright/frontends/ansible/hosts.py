@@ -139,6 +139,10 @@ def look(
         "engine": dict(host_engine(blueprint, state)),
         "unproved": needs_proof(blueprint, state),
         "unclosed": needs_closing(blueprint, state),
+        "memory": {
+            name: [[room.limit.value, room.total, room.free] for room in rooms]
+            for name, rooms in task.inspection.summary.memory
+        },
         "clock": list(task.inspection.clock),
         "notes": [[code, text] for text, code in task.inspection.warnings.items()],
         "warnings": [f"{host.name}: {text} [{code}]" for text, code in task.inspection.warnings.items()],

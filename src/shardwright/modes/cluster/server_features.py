@@ -15,3 +15,22 @@ def supports(view: NodeView, what: Capability) -> bool:
         return engine_of(view.product).can(what, Version.parse(view.version))
     except SpecError:
         return False
+
+
+def moves_atomically(view: NodeView) -> bool:
+    """Whether the server supports atomic migrations, and has only database 0 and no modules.
+
+    The target of an atomic migration passes the source's commands on to its replicas, `SELECT` included, between its own
+    writes. It does not note the change of the database, so its replicas apply later writes to the wrong one. Empty
+    databases count, too: a client may start to use one during the move.
+
+    Valkey refuses an atomic migration if a module does not declare support for it. If it does, the module's keys arrive
+    as its own commands, which the replication user may not be allowed to run.
+    """
+    return supports(view, Capability.ATOMIC_SLOT_MIGRATION) and not view.modules and databases(view) == 1
+
+
+def databases(view: NodeView) -> int:
+    """How many numbered databases the server has."""
+    number = view.settings.get("cluster-databases", "")
+    return int(number) if number.isdecimal() else 1

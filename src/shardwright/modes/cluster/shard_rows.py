@@ -79,4 +79,5 @@ def _member(node: Seat, seen: NodeState | None, primary: NodeState | None) -> Me
         lag=lag,
         keys=seen.view.keys if seen else 0,
         memory=seen.view.memory_used if seen else 0,
+        resident=seen.view.load.resident if seen else 0,
     )

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from shardwright.errors import PlanError
 from shardwright.model.seat import Seat
-
-FORK_SHARE = 0.25
-"""Share of a primary's memory that must be free on its host: while it sends a copy, each changed page is duplicated."""
+from shardwright.server.fork_memory import FORK_SHARE
 
 
 def require_sync_memory(primary: Seat, used: int, available: int) -> None:

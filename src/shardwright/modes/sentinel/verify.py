@@ -208,4 +208,5 @@ def _member(seat: Seat, view: ServerView | None, state: State, primary: Seat | N
         lag=lag,
         keys=view.keys,
         memory=view.memory,
+        resident=view.load.resident,
     )

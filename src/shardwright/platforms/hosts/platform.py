@@ -13,6 +13,7 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut, host_findings
 from shardwright.ports import BusProber, Fault, Lock, Supervisor
+from shardwright.server.fork_memory import fork_findings
 from shardwright.server.host_drift import HostDrift
 
 LIMITED = LeftOut("this run (--limit)", "run it again without --limit")
@@ -72,8 +73,8 @@ class HostsPlatform:
         return host_findings(self.told(), self.limited)
 
     def client_findings(self, report: Report, *, wait: bool) -> Iterable[Finding]:  # noqa: ARG002 - as in `Platform`
-        """None: clients connect to the servers themselves."""
-        return ()
+        """See `Platform.client_findings`. Clients connect to the servers themselves, so only their memory counts."""
+        return fork_findings(report, {name: rooms for host in self.told() for name, rooms in host.memory})
 
     def unreached_data(self) -> None:
         """None: only the user knows whether a host that does not answer still has its data."""

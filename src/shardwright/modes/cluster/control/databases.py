@@ -11,8 +11,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
-from shardwright.model.wire import Answer, Command, ReplyError, Silence
+from shardwright.model.wire import Answer, Command, Silence
 from shardwright.ports import Transport
+from shardwright.server.databases import in_database, without_select
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import parse_fields
 
@@ -42,22 +43,6 @@ class DatabaseTransport:
     def close(self) -> None:
         """See `ports.Transport.close`."""
         self._transport.close()
-
-
-def in_database(number: int, batch: Sequence[Command]) -> Sequence[Command]:
-    """The commands that run `batch` in a database, and return to database 0."""
-    return (("SELECT", number), *batch, ("SELECT", 0))
-
-
-def without_select(answer: Answer) -> Answer:
-    """The answer to `in_database`, without the replies to `SELECT`.
-
-    If `SELECT` failed, the other replies came from the wrong database, so each is replaced with that error.
-    """
-    if isinstance(answer, Silence):
-        return answer
-    selected, *replies, _ = answer
-    return [selected] * len(replies) if isinstance(selected, ReplyError) else replies
 
 
 def databases_in_use(loads: Loads, transport: Transport) -> Iterator[tuple[DatabaseTransport, frozenset[Seat]]]:

@@ -31,7 +31,6 @@ from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.model.wording import key_text
 from shardwright.modes.cluster.control.atomic_migration import migrate_atomically
 from shardwright.modes.cluster.control.batch_size import ASK_TIME, BatchSize
-from shardwright.modes.cluster.control.databases import in_database, without_select
 from shardwright.modes.cluster.control.key_sizes import KeySizes
 from shardwright.modes.cluster.control.migrate_errors import (
     ASK_TIMEOUT,
@@ -46,6 +45,7 @@ from shardwright.modes.cluster.control.replication_watch import ReplicationWatch
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
 from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
 from shardwright.ports import Addresses, Clock, Transport, Unordered
+from shardwright.server.databases import in_database, without_select
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import parse_fields, text_of
 

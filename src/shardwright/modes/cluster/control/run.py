@@ -18,6 +18,7 @@ from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import LOADING_LIMIT, Outcome, await_views, converge
 from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.large_keys import large_keys
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state, refit
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import outdated_by_view, restart_needs
@@ -360,6 +361,7 @@ def prove(
         extra += check_canaries(topology, state, context.transport, context.clock)
     extra += [*hidden_keys(state, context.transport), *_users(topology, state, context), *_logins(topology, context)]
     extra += replica_findings(topology.name, state.links, context, deep=context.deep)
+    extra += large_keys(topology, state, context)
     extra += monitor_findings(state.views, context.transport)
     extra += context.encryption_findings(_all_seats(topology))
     report = verify(topology, state, extra)

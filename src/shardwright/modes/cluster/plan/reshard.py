@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from shardwright.engines.product import Capability
 from shardwright.errors import PlanError
 from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
@@ -21,8 +20,8 @@ from shardwright.model.slots import SLOT_COUNT, SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.cluster.plan.slot_moves import Move, plan_moves
 from shardwright.modes.cluster.plan.slot_owners import Assignment
-from shardwright.modes.cluster.server_features import supports
-from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.cluster.server_features import databases, moves_atomically
+from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.server.limits import memory_limit
 
@@ -88,25 +87,10 @@ def _worth_it(owned: Mapping[Seat, SlotSet], quotas: Mapping[Seat, int]) -> bool
 
 
 def _step(move: Move, state: ClusterState) -> MigrateSlots:
-    """Plan an atomic migration if both ends support it, and have only database 0 and no modules.
-
-    The target of an atomic migration passes the source's commands on to its replicas, `SELECT` included, between its own
-    writes. It does not note the change of the database, so its replicas apply later writes to the wrong one. Empty
-    databases count, too: a client may start to use one during the move.
-
-    Valkey refuses an atomic migration if a module does not declare support for it. If it does, the module's keys arrive
-    as its own commands, which the replication user may not be allowed to run.
-    """
+    """Plan an atomic migration if both ends can do one."""
     source, target = state.nodes[move[0]], state.nodes[move[1]]
-    supported = all(supports(end.view, Capability.ATOMIC_SLOT_MIGRATION) for end in (source, target))
-    plain = not source.view.modules and not target.view.modules
-    atomic = supported and plain and _databases(source) == 1 and _databases(target) == 1
-    return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, _databases(target))
-
-
-def _databases(node: NodeState) -> int:
-    number = node.view.settings.get("cluster-databases", "")
-    return int(number) if number.isdecimal() else 1
+    atomic = moves_atomically(source.view) and moves_atomically(target.view)
+    return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view))
 
 
 def _hazards(found: Sequence[Move], topology: Topology) -> Iterator[Hazard]:

@@ -13,6 +13,7 @@ from shardwright.model.report import Finding, Report, Severity
 from shardwright.modes.cluster.shard_rows import shard_rows, slots_elsewhere, spare_rows
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.cluster.verify.balance import balance
 from shardwright.modes.cluster.verify.client_limit import client_limit
 from shardwright.modes.cluster.verify.copies import copies
 from shardwright.modes.cluster.verify.endpoints import endpoints
@@ -50,6 +51,7 @@ def verify(topology: Topology, state: ClusterState, extra_findings: Iterable[Fin
         *failing_disks(state.views),
         *client_limit(topology, state),
         *memory(topology, state),
+        *balance(topology, state),
         *extra_findings,
     ]
     found.sort(key=lambda finding: _GRAVEST_FIRST.index(finding.severity))

@@ -16,6 +16,7 @@ from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.control.compare_replicas import differing_replicas, replica_findings
+from shardwright.modes.replication.control.large_keys import large_key_findings
 from shardwright.modes.replication.stale_plan import unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
@@ -227,6 +228,8 @@ def _prove(
     if canary and state.servers:
         found += try_writes(topology, state, context.transport)
     found += replica_findings(topology.name, state.links, context, deep=context.deep)
+    loads = {seat: server.load for seat, server in state.servers.items() if not server.primary}
+    found += large_key_findings(topology.name, loads, {}, context.transport, context.progress, deep=context.deep)
     found += check_passwords(topology, state, context)
     found += check_proxies(topology, state, context.transport)
     found += monitor_findings(state.servers, context.transport)

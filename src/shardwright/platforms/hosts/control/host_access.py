@@ -30,6 +30,7 @@ from shardwright.platforms.hosts.state import host_questions, preflight
 from shardwright.platforms.hosts.state.data_directories import data_on_nfs, foreign_data, moved_data
 from shardwright.platforms.hosts.state.host_findings import HostSummary
 from shardwright.platforms.hosts.state.host_warnings import host_warnings
+from shardwright.platforms.hosts.state.memory_rooms import memory_rooms
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.parse import parse, with_offers
@@ -92,7 +93,10 @@ class HostInspection:
         notes = tuple((code, text) for text, code in self.warnings.items())
         clock = self.clock if looked else None
         needed = tuple((name, ", ".join(why)) for name, why in self.restart_needed.items())
-        return HostSummary(self.spec.name, looked, notes, clock, tuple(self.changes), needed, self.unsure)
+        memory = tuple(memory_rooms(*self.seen)) if self.seen is not None else ()
+        return HostSummary(
+            self.spec.name, looked, notes, clock, tuple(self.changes), needed, self.unsure, memory=memory
+        )
 
     def warn(self, code: str, text: str) -> None:
         """Add a warning to the report. The same text is added only once."""

@@ -56,7 +56,9 @@ part_base() {
     while ((getline < "/proc/meminfo") > 0) {
       if ($1 == "MemTotal:") print "memory\t" $2
       if ($1 == "MemAvailable:") print "available\t" $2
+      if ($1 == "CommitLimit:" || $1 == "Committed_AS:") commit = commit "\t" $2
     }
+    if ((getline < "/proc/sys/vm/overcommit_memory") > 0 && $1 == 2) print "commit" commit
     while ((getline < "/proc/vmstat") > 0) if ($1 == "oom_kill") print "oom-kills\t" $2
     getline reserved < "/proc/sys/net/ipv4/ip_local_reserved_ports"
     if ((getline < "/proc/sys/net/ipv4/ip_local_port_range") > 0) print "outgoing\t" $1 "\t" $2 "\t" reserved
@@ -319,6 +321,30 @@ one_process() {
   read_first "/proc/$pid/cwd/.shardwright-node" || first=
   say process "$pid" "$name" "$(readlink "/proc/$pid/cwd")" "$program" "$version" "$first"
   [ -n "$first" ] || [ -z "$version" ] || origin
+  [ -z "$version" ] || cgroup_limits "/proc/$pid/cgroup" /sys/fs/cgroup
+}
+
+cgroup_limits() { # <the cgroups of the server $pid> <their root>: the limits on memory there and above, in v1 and v2
+  while IFS=: read -r _ controllers group; do
+    case ,$controllers, in
+      ,,) top=$2 limit=memory.max ;;
+      *,memory,*) top=$2/memory limit=memory.limit_in_bytes ;;
+      *) continue ;;
+    esac
+    group=${group%/}
+    while :; do
+      # No limit is "max" in v2, and a number of 19 digits in v1.
+      if read_first "$top$group/$limit" && [ "$first" != max ] && [ ${#first} -lt 19 ]; then
+        used=0
+        while read -r kind bytes; do
+          case $kind in anon | shmem) [ "$controllers" ] || used=$((used + bytes)) ;; total_rss | total_shmem) used=$((used + bytes)) ;; esac
+        done 2>/dev/null <"$top$group/memory.stat"
+        say cgroup "$pid" "$first" "$used"
+      fi
+      case $group in */*) group=${group%/*} ;; *) break ;; esac
+    done
+  done 2>/dev/null <"$1"
+  return 0
 }
 
 origin() { # of the server $pid, which no deploy has started: its service, its parent, and whether it is in a container

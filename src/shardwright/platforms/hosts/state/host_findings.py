@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.platforms.hosts.state.host_warnings import clock_skew
 from shardwright.platforms.hosts.state.module_files import UNLOADED
+from shardwright.server.fork_memory import MemoryRoom
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +25,7 @@ class HostSummary:
         unsure: whether a change was started there and its outcome is unknown.
         faults: problems that exist now, whether or not a deploy would fix them.
         unseen: why the host could not be inspected; empty if nobody tried.
+        memory: each server with the limits on its memory.
     """
 
     name: str
@@ -35,6 +37,7 @@ class HostSummary:
     unsure: bool = False
     faults: tuple[Finding, ...] = ()
     unseen: str = ""
+    memory: tuple[tuple[str, tuple[MemoryRoom, ...]], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

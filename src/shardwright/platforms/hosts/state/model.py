@@ -209,6 +209,8 @@ class HostState:
         init: ``systemd``, ``openrc`` or ``none``.
         epoch: the host's clock, in seconds since 1970.
         memory_kib, available_kib: MemTotal and MemAvailable.
+        commit_kib: CommitLimit and Committed_AS, if the kernel enforces that limit.
+        cgroups: for each cgroup of a server that limits memory: process ID, limit, and bytes in use apart from files.
         oom_kills: processes that the kernel has killed for lack of memory since it booted; in a container, those of the
             whole machine.
         files: how many files one of our processes may open at most; 0 if this is unknown or unlimited.
@@ -275,6 +277,8 @@ class HostState:
     epoch: float = 0.0
     memory_kib: int = 0
     available_kib: int = 0
+    commit_kib: tuple[int, int] | None = None
+    cgroups: tuple[tuple[int, int, int], ...] = ()
     oom_kills: int = 0
     files: int = 0
     outgoing: tuple[int, int] = (0, 0)

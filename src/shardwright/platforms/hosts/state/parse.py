@@ -164,6 +164,8 @@ class _Reader:
             epoch=_number(self.one("epoch")[0]) + _number(self.one("epoch")[1]) / 1e9,
             memory_kib=_number(self.one("memory")[0]),
             available_kib=_number(self.one("available")[0]),
+            commit_kib=next(((_number(row[0]), _number(row[1])) for row in self.all("commit")), None),
+            cgroups=tuple((_number(row[0]), _number(row[1]), _number(row[2])) for row in self.all("cgroup")),
             oom_kills=_number(self.one("oom-kills")[0]),
             files=_number(self.one("files")[0]),
             outgoing=(_number(outgoing[0]), _number(outgoing[1])),

@@ -31,7 +31,12 @@ from shardwright.platforms.kubernetes.control.network_policies import NamespaceP
 from shardwright.platforms.kubernetes.control.outer_services import surplus_drift, surplus_services
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.control.pod_fault import PodFault
-from shardwright.platforms.kubernetes.control.pod_memory import memory_findings, refuse_low_default, refuse_low_limits
+from shardwright.platforms.kubernetes.control.pod_memory import (
+    memory_findings,
+    pod_fork_findings,
+    refuse_low_default,
+    refuse_low_limits,
+)
 from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, node_drift, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.readiness import Readiness, is_ready
@@ -341,6 +346,7 @@ class KubernetesPlatform:
         members = [pods[name] for name in self._pod_names if name in pods and name not in down]
         findings = [*self._readiness.findings([pod for pod in members if not is_ready(pod)])]
         findings += memory_findings(self.spec, [pods[name] for name in self._pod_names if name in pods])
+        findings += pod_fork_findings(report, pods)
         if ready := [pod.name for pod in members if is_ready(pod)]:
             service = ClientService(self.api, self.clock, self.spec.name, self._ping)
             findings += service.findings(ready, client_service.LIMIT if wait else client_service.GLANCE)

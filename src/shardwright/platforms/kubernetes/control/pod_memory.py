@@ -6,11 +6,12 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 
 from shardwright.engines.values import bytes_of
 from shardwright.errors import PlanError
-from shardwright.model.report import Finding, Severity
+from shardwright.model.report import Finding, Report, Severity
 from shardwright.platforms.kubernetes.control.api import Api, if_allowed
 from shardwright.platforms.kubernetes.control.apply_manifests import as_applied
 from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
 from shardwright.platforms.kubernetes.pods import PodState, memory_limit, server_container
+from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings, members
 from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.quantity import bytes_of_quantity
@@ -65,6 +66,15 @@ def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[F
             text = f"pod {pod.name}: its {container} ran out of memory at {time} (OOMKilled), and was started again"
             hint = "raise its limit on memory in cluster.yml; for a server, you can also lower settings.maxmemory"
             yield Finding("pod-oom-killed", Severity.WARNING, pod.name, text, hint)
+
+
+def pod_fork_findings(report: Report, pods: Mapping[str, PodState]) -> Iterator[Finding]:
+    """Servers whose container has no room for a fork. Of a pod without a limit, nothing is known."""
+    rooms = {}
+    for server in members(report):
+        if limit := pods[server.node].memory if server.node in pods else 0:
+            rooms[server.node] = (MemoryRoom(Limit.POD, limit, max(0, limit - max(server.memory, server.resident))),)
+    return fork_findings(report, rooms)
 
 
 def _maxmemory(spec: ClusterSpec) -> int:

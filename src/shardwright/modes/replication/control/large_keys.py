@@ -1,0 +1,208 @@
+"""Finds keys that are too large to move to another server, or to restore. Read-only.
+
+A server with less memory in use than the limit can't have such a key, and is not searched. The others get short
+pipelines of SCAN and MEMORY USAGE, which read no values and don't count as a use of the keys.
+
+Findings name no key: names may be private, and reports are passed on.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.progress import Moment, Progress, ProgressEvent
+from shardwright.model.report import Finding, Severity
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Command, Reply, ReplyError, Silence
+from shardwright.model.wording import count, size
+from shardwright.ports import Transport
+from shardwright.server.databases import in_database, without_select
+from shardwright.server.limits import SMALL_DATA, VALUE_LIMITS, largest_value
+from shardwright.server.load import ServerLoad
+from shardwright.server.replies import parse_settings, printable
+
+PAGE = 500
+"""Keys in one pipeline."""
+PAGES = 10
+"""Pages of each server without `deep`."""
+ELEMENTS = 1_000
+"""Elements from which the size of a suspect is estimated. The first estimate takes five."""
+_DOUBT = 16
+"""By this factor the first estimate may be too low."""
+TIMEOUT = 5.0
+_PHASE = "find large keys"
+_PROGRESS_LINES = 20
+
+
+@dataclass(frozen=True, slots=True)
+class SizeLimit:
+    """From so many `bytes` on, a key is too large. `harm` says what happens then, and `remedy` how to raise the limit."""
+
+    bytes: int
+    harm: str
+    remedy: str = ""
+
+
+@dataclass
+class _Search:
+    """The search on one server. `cursors` has database and cursor of each scan that is not finished; they take turns."""
+
+    limit: SizeLimit
+    load: ServerLoad
+    cursors: deque[tuple[int, bytes]]
+    measured: int = 0
+    failure: str = ""
+    large: dict[tuple[int, bytes], tuple[int, str]] = field(default_factory=dict)
+    """Bytes and type, by database and name."""
+
+
+def large_key_findings(
+    name: str,
+    loads: Mapping[Seat, ServerLoad],
+    move_limits: Mapping[Seat, SizeLimit],
+    transport: Transport,
+    progress: Progress,
+    *,
+    deep: bool,
+) -> Iterator[Finding]:
+    """A warning for each server with keys that are too large, and a finding that says how many were measured.
+
+    Args:
+        name: the deployment.
+        loads: what each primary holds.
+        move_limits: for the primaries whose keys move in one blocking command, the limit of that.
+        transport: reaches them.
+        progress: is told about a deep search.
+        deep: whether to measure every key, and not only the first.
+    """
+    searches = _searches(loads, move_limits, transport)
+    if not searches:
+        return
+    if deep:
+        _measure_all(searches, transport, progress)
+    else:
+        for _ in range(PAGES):
+            _measure_page(_unfinished(searches), transport)
+    yield from (_too_large(seat, search) for seat, search in searches.items() if search.large)
+    yield from _coverage(name, searches, deep=deep)
+
+
+def _searches(
+    loads: Mapping[Seat, ServerLoad], move_limits: Mapping[Seat, SizeLimit], transport: Transport
+) -> dict[Seat, _Search]:
+    """The servers that hold enough for such a key."""
+    filled = [seat for seat, load in loads.items() if load.keys and load.memory >= SMALL_DATA]
+    answers = (
+        transport.ask(dict.fromkeys(filled, (("CONFIG", "GET", *VALUE_LIMITS),)), timeout=TIMEOUT) if filled else {}
+    )
+    searches = {}
+    for seat, answer in answers.items():
+        settings = {} if isinstance(answer, Silence) else parse_settings(answer[0])
+        harm = "servers reject a value of that size in a move by key, an import or a restore"
+        limit = SizeLimit(largest_value(settings), harm, f"raise {' and '.join(VALUE_LIMITS)} in cluster.yml")
+        limit = min(limit, move_limits.get(seat, limit), key=lambda one: one.bytes)
+        load = loads[seat]
+        if load.memory >= limit.bytes:
+            searches[seat] = _Search(limit, load, deque((database, b"0") for database in load.databases))
+    return searches
+
+
+def _unfinished(searches: Mapping[Seat, _Search]) -> dict[Seat, _Search]:
+    """Clients could add keys faster than we measure them, so a search also ends far beyond the keys that it expected."""
+    return {
+        seat: search
+        for seat, search in searches.items()
+        if search.cursors and not search.failure and search.measured < 2 * search.load.keys + PAGE * PAGES
+    }
+
+
+def _measure_all(searches: Mapping[Seat, _Search], transport: Transport, progress: Progress) -> None:
+    total, shown = sum(search.load.keys for search in searches.values()), 0
+    progress(ProgressEvent(Moment.STARTED, _PHASE, count(total, "key")))
+    while unfinished := _unfinished(searches):
+        _measure_page(unfinished, transport)
+        done = min(total, sum(search.measured for search in searches.values()))
+        if done - shown >= total / _PROGRESS_LINES:
+            progress(ProgressEvent(Moment.WAITING, _PHASE, "keys", done, total))
+            shown = done
+    progress(ProgressEvent(Moment.FINISHED, _PHASE))
+
+
+def _measure_page(searches: Mapping[Seat, _Search], transport: Transport) -> None:
+    """Measure the next keys of each server. Those that may be too large are measured again, more exactly."""
+
+    def ask(requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Sequence[Reply]]:
+        batches = {seat: _in_database(databases[seat], batch) for seat, batch in requests.items() if batch}
+        replies: dict[Seat, Sequence[Reply]] = {}
+        for seat, whole in (transport.ask(batches, timeout=TIMEOUT) if batches else {}).items():
+            answer = without_select(whole) if databases[seat] else whole
+            if isinstance(answer, Silence):
+                searches[seat].failure = answer.detail
+            elif errors := [reply for reply in answer if isinstance(reply, ReplyError)]:
+                searches[seat].failure = errors[0].message.partition(" ")[0]  # the rest may name a key
+            else:
+                replies[seat] = answer
+        return replies
+
+    databases = {seat: search.cursors[0][0] for seat, search in searches.items()}
+    keys: dict[Seat, list[bytes]] = {}
+    for seat, (page,) in ask(
+        {seat: [("SCAN", s.cursors[0][1], "COUNT", PAGE)] for seat, s in searches.items()}
+    ).items():
+        searches[seat].cursors.popleft()
+        match page:
+            case [bytes(cursor), list(names)]:
+                keys[seat] = [name for name in names if isinstance(name, bytes)]
+                searches[seat].cursors.extend([(databases[seat], cursor)] if cursor != b"0" else [])
+            case _:
+                searches[seat].failure = "its reply to SCAN can't be read"
+    suspects: dict[Seat, list[bytes]] = {}
+    for seat, sizes in ask({seat: [("MEMORY", "USAGE", key) for key in names] for seat, names in keys.items()}).items():
+        searches[seat].measured += len(sizes)
+        least = searches[seat].limit.bytes // _DOUBT
+        suspects[seat] = [k for k, n in zip(keys[seat], sizes, strict=True) if isinstance(n, int) and n >= least]
+    closer = {seat: [command for key in names for command in _closer(key)] for seat, names in suspects.items()}
+    for seat, replies in ask(closer).items():
+        for key, used, kind in zip(suspects[seat], replies[::2], replies[1::2], strict=True):
+            if isinstance(used, int) and isinstance(kind, bytes) and used >= searches[seat].limit.bytes:
+                searches[seat].large[databases[seat], key] = used, printable(kind.decode(errors="replace"), 20)
+
+
+def _closer(key: bytes) -> tuple[Command, Command]:
+    return ("MEMORY", "USAGE", key, "SAMPLES", ELEMENTS), ("TYPE", key)
+
+
+def _in_database(number: int, batch: Sequence[Command]) -> Sequence[Command]:
+    return in_database(number, batch) if number else batch
+
+
+def _too_large(seat: Seat, search: _Search) -> Finding:
+    (database, _), (used, kind) = max(search.large.items(), key=lambda item: item[1])
+    limit = search.limit
+    message = (
+        f"{seat} has {count(len(search.large), 'key')} of {size(limit.bytes)} or more; the largest is a {kind} of about "
+        f"{size(used)} in database {database}: {limit.harm}"
+    )
+    other_way = f", or {limit.remedy}" if limit.remedy else ""
+    where = f"{seat} -n {database}" if database else seat.name
+    hint = f"split such keys{other_way}; to see their names:  shardwright cli {ENVIRONMENT} {where} --memkeys"
+    return Finding("key-too-large", Severity.WARNING, seat.name, message, hint)
+
+
+def _coverage(name: str, searches: Mapping[Seat, _Search], *, deep: bool) -> Iterator[Finding]:
+    """Says what was not looked at. Only a complete search without a large key is a passed check."""
+    measured = sum(search.measured for search in searches.values())
+    total = sum(search.load.keys for search in searches.values())
+    where = f"on the {count(len(searches), 'primary', 'primaries')} with enough data for a key that is too large"
+    if any(search.cursors or search.failure for search in searches.values()):
+        message = (
+            f"{min(measured, total):,} of {count(total, 'key')} were measured {where}; any of the others may be one"
+        )
+        message += "".join(f"; {seat} stopped: {printable(s.failure)}" for seat, s in searches.items() if s.failure)
+        hint = f"to measure all:  shardwright verify {ENVIRONMENT} --deep"
+        yield Finding("key-sizes-sampled", Severity.WARNING if deep else Severity.INFO, name, message, hint)
+    elif not any(search.large for search in searches.values()):
+        yield Finding("key-sizes-fit", Severity.OK, name, f"all {count(measured, 'key')} {where} are small enough")

@@ -1,0 +1,86 @@
+"""Whether a server has the memory for a fork: for a snapshot, a rewrite of its append-only file, or a full copy. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+from shardwright.model.report import Finding, MemberRow, Report, Severity
+from shardwright.model.wording import size
+from shardwright.server.limits import SMALL_DATA
+
+FORK_SHARE = 0.25
+"""Share of a server's memory that must be free: while its child process runs, each changed page is duplicated."""
+
+
+class Limit(StrEnum):
+    """What limits the memory of a server."""
+
+    HOST = "host"
+    CGROUP = "cgroup"
+    POD = "pod"
+    COMMIT = "commit"
+    """With ``vm.overcommit_memory=2``, the kernel refuses a fork unless all of the server's memory fits a second time."""
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryRoom:
+    """One limit: its `total` bytes, and how many of them are `free` or only hold cached files."""
+
+    limit: Limit
+    total: int
+    free: int
+
+
+_PLACES = {
+    Limit.HOST: "on its host",
+    Limit.CGROUP: "in its cgroup",
+    Limit.POD: "in its container",
+    Limit.COMMIT: "under its host's CommitLimit",
+}
+
+
+def members(report: Report) -> list[MemberRow]:
+    """The servers of all shards."""
+    return [row for shard in report.shards for row in (shard.primary, *shard.replicas) if row is not None]
+
+
+def fork_findings(report: Report, rooms: Mapping[str, tuple[MemoryRoom, ...]]) -> Iterator[Finding]:
+    """A warning for each server that lacks the memory for a fork. `rooms` has the known limits, by server."""
+    for server in members(report):
+        short = [room for room in rooms.get(server.node, ()) if _need(server, room) > room.free]
+        if short and server.memory >= SMALL_DATA:
+            tightest = max(short, key=lambda room: _need(server, room) - room.free)
+            yield _finding(server, tightest, sharded=bool(report.slots_wanted))
+
+
+def _need(server: MemberRow, room: MemoryRoom) -> int:
+    return server.memory if room.limit is Limit.COMMIT else int(server.memory * FORK_SHARE)
+
+
+def _finding(server: MemberRow, room: MemoryRoom, *, sharded: bool) -> Finding:
+    need = _need(server, room)
+    harm = "the fork would fail" if room.limit is Limit.COMMIT else "under writes, the kernel may kill it or its child"
+    message = (
+        f"{server.node} holds {size(server.memory)}, and its fork for a save or a full copy may need {size(need)} more; "
+        f"{size(room.free)} of {size(room.total)} are free {_PLACES[room.limit]}: {harm}"
+    )
+    lacking = need - room.free
+    enough = _mebibytes(room.total + lacking)
+    fitting = int((server.memory + room.free) / (1 + FORK_SHARE)) >> 20
+    smaller = (
+        f"; or {'add shards or ' if sharded else ''}delete keys until it holds {fitting} MiB, and set maxmemory to that"
+    )
+    hints = {
+        Limit.HOST: f"free or add at least {_mebibytes(lacking)} MiB of memory on {server.host}{smaller}",
+        Limit.CGROUP: f"raise MemoryMax of its unit, or the limit of its container, to at least {enough}M{smaller}",
+        Limit.POD: f"set kubernetes.resources.limits.memory to at least {enough}Mi, and deploy{smaller}",
+        Limit.COMMIT: f"on {server.host}: sysctl vm.overcommit_memory=1",
+    }
+    return Finding("fork-lacks-memory", Severity.WARNING, server.node, message, hints[room.limit])
+
+
+def _mebibytes(count_bytes: int) -> int:
+    """Rounded up."""
+    return -(-count_bytes >> 20)

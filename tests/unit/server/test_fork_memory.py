@@ -1,0 +1,53 @@
+"""Which limit leaves no room for a fork, and what cures that. Real ones are in tests/hints/test_early_warnings.py."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from shardwright.model.report import Finding, MemberRow, Report, ShardRow
+from shardwright.model.slots import SlotSet
+from shardwright.platforms.hosts.state.host_questions import script_text
+from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings
+
+MIB = 1 << 20
+
+
+def judged(used: int, limit: Limit, total: int, free: int) -> list[Finding]:
+    server = MemberRow("a:6379", "", "a", "", "", "primary", "", True, 0, 1, used * MIB)
+    report = Report("cache", "valkey", (), (ShardRow("shard-1", SlotSet(), server, ()),))
+    return [*fork_findings(report, {"a:6379": (MemoryRoom(limit, total * MIB, free * MIB),)})]
+
+
+@pytest.mark.parametrize(
+    ("limit", "enough", "hint"),
+    [
+        (Limit.HOST, 200, "at least 1 MiB of memory on a; or add shards or delete keys until it holds 799 MiB"),
+        (Limit.CGROUP, 200, "to at least 2001M"),
+        (Limit.POD, 200, "limits.memory to at least 2001Mi"),
+        (Limit.COMMIT, 800, "vm.overcommit_memory=1"),
+    ],
+)
+def test_one_mebibyte_too_few(limit: Limit, enough: int, hint: str) -> None:
+    assert judged(800, limit, 2000, enough) == []
+    (finding,) = judged(800, limit, 2000, enough - 1)
+    assert hint in finding.hint
+
+
+def test_a_small_server_gets_no_warning() -> None:
+    assert judged(15, Limit.POD, 16, 0) == []
+
+
+def test_the_limits_of_cgroup_v2_are_read_up_to_the_root(tmp_path: Path) -> None:
+    for group, limit in (("", "900"), ("a.slice", "max"), ("a.slice/b.service", "500")):
+        (tmp_path / group).mkdir(exist_ok=True)
+        (tmp_path / group / "memory.max").write_text(f"{limit}\n")
+        (tmp_path / group / "memory.stat").write_text("anon 300\nfile 150\nshmem 7\nanon_thp 100\n")
+    (tmp_path / "cgroup").write_text("0::/a.slice/b.service\n")
+    functions = re.findall(r"(?ms)^(?:say|read_first|cgroup_limits)\(\).*?^}\n", script_text("gather.sh"))
+    script = "".join(functions) + "tab=' ' pid=7; cgroup_limits cgroup ."
+    output = subprocess.run(["sh", "-c", script], cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+    assert output.splitlines() == ["cgroup 7 500 307", "cgroup 7 900 307"]
