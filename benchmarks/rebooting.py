@@ -1,6 +1,6 @@
 """Patches and reboots six hosts under writers: with `shardwright reboot`, and with a plain loop over ssh.
 
-    sudo python -m benchmarks.rebooting [--engines redis valkey bundled] [--keys 300000] [--keep]
+    sudo python -m benchmarks.rebooting [--engines redis valkey bundled] [--keys 300000] [--run COMMAND] [--keep]
 
 Each way gets six fresh hosts of the test lab. Each shard has a writer of its own: redis-py's cluster client, which follows
 redirections but repeats no call. At the end, every acknowledged write is read again.
@@ -9,6 +9,7 @@ redirections but repeats no call. At the end, every acknowledged write is read a
 from __future__ import annotations
 
 import argparse
+import shlex
 import tempfile
 import threading
 import time
@@ -80,6 +81,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--engines", nargs="+", choices=[*ENGINES], default=["redis", "bundled"])
     parser.add_argument("--keys", type=int, default=300_000, help="keys of 200 bytes that the cluster has before")
+    parser.add_argument("--run", default=PATCH, help="what each host runs before its reboot")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
     if reason := Lab.available():
@@ -89,40 +91,47 @@ def main() -> None:
         for engine in options.engines:
             for way in WAYS:
                 with tempfile.TemporaryDirectory() as directory:
-                    found.append(
-                        measure(Deployed(Path(directory), lab.fresh(6), ENGINES[engine][0]), way, options.keys)
-                    )
+                    cluster = Deployed(Path(directory), lab.fresh(6), ENGINES[engine][0])
+                    found.append(measure(cluster, way, options.keys, options.run))
                 print(found[-1], f"load {load()}", flush=True)
     finally:
         lab.down()
     text = report(found, options.keys, began)
     print(text)
     if options.keep:
-        print(save("rebooting", {"load": began, "keys": options.keys, "runs": [asdict(one) for one in found]}))
+        print(
+            save(
+                "rebooting",
+                {"load": began, "keys": options.keys, "run": options.run, "runs": [asdict(one) for one in found]},
+            )
+        )
         write_section("rebooting", text)
 
 
-def with_shardwright(cluster: Deployed) -> None:
-    done = cluster.shardwright("reboot", ".", "--run", PATCH, timeout=1800)
+def with_shardwright(cluster: Deployed, command: str) -> None:
+    done = cluster.shardwright("reboot", ".", "--run", command, timeout=1800)
     if not done.proved:
         raise BenchmarkError(str(done))
 
 
-def with_a_loop(cluster: Deployed) -> None:
+def with_a_loop(cluster: Deployed, command: str) -> None:
     """What a script or Ansible's `serial: 1` does: patch, reboot, and wait until ssh answers with a new boot ID."""
     for host in cluster.hosts:
         boot = host.ssh(BOOT_ID).stdout
-        host.ssh(f"sudo DEBIAN_FRONTEND=noninteractive sh -c '{PATCH}'", timeout=600)
+        host.ssh(f"sudo DEBIAN_FRONTEND=noninteractive sh -c {shlex.quote(command)}", timeout=600)
         host.ssh("sudo systemctl reboot", check=False)
         wait_for(
             lambda host=host, boot=boot: host.ssh(BOOT_ID, check=False).stdout not in ("", boot), f"{host.name} is back"
         )
 
 
-WAYS: dict[str, Callable[[Deployed], None]] = {"`shardwright reboot`": with_shardwright, "a plain loop": with_a_loop}
+WAYS: dict[str, Callable[[Deployed, str], None]] = {
+    "`shardwright reboot`": with_shardwright,
+    "a plain loop": with_a_loop,
+}
 
 
-def measure(cluster: Deployed, way: str, keys: int) -> Measured:
+def measure(cluster: Deployed, way: str, keys: int, command: str) -> Measured:
     """Deploy and fill the cluster, and reboot its hosts under writers."""
     hosts = cluster.hosts
     if not (done := cluster.run(timeout=600)).proved:
@@ -136,7 +145,7 @@ def measure(cluster: Deployed, way: str, keys: int) -> Measured:
     for writer in writers:
         writer.start()
     try:
-        WAYS[way](cluster)
+        WAYS[way](cluster, command)
         seconds = time.monotonic() - began
         wait_for(lambda: [told(host, "master_link_status") for host in hosts].count("up") == 3, "all replicas follow")
     finally:

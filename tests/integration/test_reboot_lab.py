@@ -123,7 +123,7 @@ def test_a_replaced_engine_restarts_without_a_reboot(deployed: Deployment, hosts
     idle = deployed.shardwright("reboot", ".", "--if-needed")
     assert (is_proved(idle), idle.changed_nothing) == (True, True), idle
     command = "apt-get -q -y install --reinstall redis-tools redis-server"
-    assert is_proved(done := deployed.shardwright("reboot", ".", "--if-needed", "--run", command)), done
+    assert is_proved(done := deployed.shardwright("reboot", ".", "--if-needed", "--run", command, timeout=800)), done
     assert (rebooted(hosts, booted), processes() & before) == (set(), set())
 
 
@@ -148,6 +148,7 @@ def test_a_new_engine_is_judged_before_the_reboot(deployed: Deployment, hosts: l
     stopped = deployed.shardwright("reboot", ".", *words)
     hosts[0].exec(f"mv /root/newer {PROGRAM}")
     assert (stopped.code, "[downgrades]" in stopped.err) == (4, True), stopped
+    assert "install the running version" in stopped.err
     assert not rebooted(hosts, booted)
 
 

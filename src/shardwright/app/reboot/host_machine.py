@@ -67,6 +67,9 @@ class HostMachine:
     def engine(self) -> tuple[str, Version]:
         """See `Machine.engine`."""
         if errors := inspect_host(self._session, self._site.access, self._host, needs_consent=False):
+            for error in errors:
+                if error.code in ("downgrades", "upgrade-path"):  # their hints are about a change of cluster.yml
+                    error.hint = "install the running version there again, then run the same command again"
             raise merged(errors, subject="checks")
         blueprint, state = self._host.blueprint_and_state
         if blueprint.manager is ServiceManager.DIRECT:

@@ -60,7 +60,8 @@ def reboot(session: Session) -> None:
     job = Job(digest(facts), bool(request.run or identity), request.if_needed)
     turns = {} if request.start_over else earlier_turns(states, job)
     if finished := [name for name in machines if turns.get(name) is Turn.DONE]:
-        session.warn(f"an interrupted run has finished {listed(finished)}; to do them again, set start_over")
+        text = f"skipping {listed(finished)}, which an interrupted run has finished (to redo: --data start_over=yes)"
+        session.warn(session.worded(text))
     with session.context() as context:
         servers = session.mode.maintenance(context)
         if turns and not request.dry:

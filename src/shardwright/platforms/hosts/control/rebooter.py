@@ -180,7 +180,7 @@ class Rebooter:
                 if not detail:
                     return state, ""
             except ObservationError as error:
-                detail = f"it does not answer ({error.message})"
+                detail = f"it does not answer ({error.message.removeprefix(f'{subject(self.host)}: ')})"
                 pause = pause if error.code in _ABSENT else REFUSED_PAUSE
                 self.reconnect()
             left = started + limit - self.clock.now()
