@@ -38,7 +38,7 @@ files.put(src=StringIO(host.name), dest="/root/after", _sudo=True)
 @pytest.fixture(scope="module")
 def deployed(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Deployment:
     made = Deployment(tmp_path_factory.mktemp("reboots"), lab.fresh(3), "redis")
-    assert is_proved(done := made.run()), done
+    assert is_proved(done := made.run(timeout=600)), done
     return made
 
 
