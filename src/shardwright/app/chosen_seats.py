@@ -28,19 +28,17 @@ def choose_one(seats: Sequence[Seat], name: str) -> Seat:
     """
     found = _matching(seats, name)
     if len(found) > 1:
-        raise _unknown(name, "servers of it are", found)
+        raise _unknown(f"{name} has several servers:", found)
     return found[0]
 
 
 def _matching(seats: Sequence[Seat], name: str) -> list[Seat]:
     found = [seat for seat in seats if seat.name == name] or [seat for seat in seats if seat.host == name]
     if not found:
-        raise _unknown(name, "the servers are", seats)
+        raise _unknown(f"no server or host is named {name}; the servers are", seats)
     return found
 
 
-def _unknown(name: str, wanted: str, seats: Sequence[Seat]) -> PlanError:
+def _unknown(text: str, seats: Sequence[Seat]) -> PlanError:
     known = ", ".join(seat.name for seat in seats)
-    return PlanError(
-        "seat-unknown", f"{name} is not the name of one server; {wanted} {known}", hint="name one of these"
-    )
+    return PlanError("seat-unknown", f"{text} {known}", hint="name one of these")

@@ -89,7 +89,7 @@ def counts_text(report: Report, noun: str = "node") -> str:
         return "1 server, no failover"
     if report.sentinels is not None:
         primaries = sum(shard.primary is not None for shard in report.shards)
-        replicas = len(members(report)) - primaries
+        replicas = sum(member.role == "replica" for member in members(report))
         parts = (count(primaries, "primary", "primaries"), count(replicas, "replica"))
         return ", ".join((*parts, count(report.sentinels, "Sentinel")))
     served = f"{report.slots_served:,} of {report.slots_wanted:,} slots served"

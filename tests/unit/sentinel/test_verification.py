@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from tests.unit.sentinel.deployments import SENTINELS, A, B, but, formed, server, silent, wanted, watch, watching
 
@@ -19,6 +21,11 @@ APART = {
     SENTINELS[1]: watching(watch(), at=AWAY),
 }
 """One Sentinel does not reach another. With the third, it still has a quorum."""
+
+
+def test_servers_that_do_not_answer_are_not_counted_as_replicas() -> None:
+    report = verify(wanted(), replace(formed(B), servers={}))
+    assert counts_text(report) == "0 primaries, 0 replicas, 3 Sentinels"
 
 
 def test_a_healthy_one_says_what_was_checked() -> None:

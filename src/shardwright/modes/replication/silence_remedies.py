@@ -16,7 +16,8 @@ CUT_OFF = frozenset({"timed-out", "unreachable"})
 """The reasons of silence behind a firewall that drops packets."""
 _WAYS = {
     "unauthorised": "give the password that the servers have; to change it:  shardwright explain rotating",
-    "refused": f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start",
+    "refused": f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start; after a stop of all, "
+    f"shardwright start {ENVIRONMENT}  keeps the primaries",
     "timed-out": f"check that its host is up; {FIREWALL}. Otherwise the server hangs: read its log, and see its "
     "process (ps). State T means stopped: kill -CONT PID continues it",
     "unreachable": f"check that its host is up; {FIREWALL}",

@@ -6,6 +6,7 @@ from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS
+from shardwright.modes.replication.silence_remedies import remedies
 from shardwright.modes.sentinel.state import State, unsettled
 
 
@@ -16,7 +17,8 @@ def settled_shards(state: State) -> tuple[ShardState, ...]:
         silent = "".join(f"; {seat}: {silence.detail}" for seat, silence in [*state.silences.items()][:1])
         absent = "the server does not answer" if state.standalone else "the Sentinels name no primary that answers"
         text = f"the deployment is not healthy: {fault or absent}{silent}"
-        raise PlanError("slots-unsettled", text, hint=f"shardwright deploy {ENVIRONMENT}  until it is proved")
+        hint = f"shardwright deploy {ENVIRONMENT}  until it is proved"
+        raise PlanError("slots-unsettled", text, hint=hint if state.servers else remedies(state.silences.values()))
     at = state.servers[primary].at
     linked = [
         s for s, view in state.servers.items() if view.primary == at and view.primary_link_up and not view.syncing
