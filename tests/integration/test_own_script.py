@@ -77,7 +77,6 @@ def started(local, *words):
     log = local.directory / "output"
     with log.open("w") as output:
         options = {"stdin": subprocess.PIPE, "stdout": output, "stderr": output}
-        options["preexec_fn"] = lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)  # background jobs ignore Ctrl-C
         with subprocess.Popen([PYINFRA, *words], cwd=local.directory, env=local.environ(), **options) as process:
             try:
                 yield process, log
