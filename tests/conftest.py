@@ -33,7 +33,7 @@ def outside_ci():
         yield
 
 
-def pytest_configure() -> None:
+def pytest_sessionstart() -> None:
     """A background job ignores Ctrl-C, and so would the programs to which tests send it."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
