@@ -42,8 +42,8 @@ needs_reboot() {
 }
 
 note() { # <text>
-  mkdir -p "$state" && printf '%s\n' "$1" >"$state/progress.new" && mv "$state/progress.new" "$state/progress" &&
-    sync "$state/progress" "$state"
+  mkdir -p "$state" && printf '%s\n' "$1" >"$state/progress.new" && sync -d "$state/progress.new" &&
+    mv "$state/progress.new" "$state/progress" && sync -d "$state" "${state%/*}"
 }
 
 # It outlives the connection: a package manager that is cut off leaves the host half upgraded. Only the shell that waits
