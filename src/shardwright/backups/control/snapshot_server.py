@@ -17,7 +17,7 @@ from types import MappingProxyType, TracebackType
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
-from shardwright.adapters.socket_directory import socket_directory
+from shardwright.adapters.socket_directory import open_socket, socket_directory
 from shardwright.engines.quoting import quote
 from shardwright.errors import ApplyError
 from shardwright.model.backup import SnapshotCounts
@@ -154,14 +154,7 @@ class SnapshotServer:
 
     def connect(self, _: Seat, __: Endpoint, timeout: float) -> socket.socket:
         """Open a stream to the server."""
-        stream = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        stream.settimeout(timeout)
-        try:
-            stream.connect(str(self._path))
-        except OSError:
-            stream.close()
-            raise
-        return stream
+        return open_socket(self._path, timeout)
 
     def await_loaded(self, transport: Transport, clock: Clock) -> None:
         """Wait until the server has loaded all data.

@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from shardwright.adapters.resp import RespTransport
-from shardwright.adapters.socket_directory import socket_directory
+from shardwright.adapters.socket_directory import open_socket, socket_directory
 from shardwright.backups.control.snapshot_server import MOST_BYTES, SEAT, tied_server
 from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.imports.control.replication_link import ReplicationLink
@@ -100,14 +100,7 @@ class Relay:
 
     def connect(self, _: Seat, __: Endpoint, timeout: float) -> socket.socket:
         """Open a stream to the relay."""
-        stream = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        stream.settimeout(timeout)
-        try:
-            stream.connect(str(self._path))
-        except OSError:
-            stream.close()
-            raise
-        return stream
+        return open_socket(self._path, timeout)
 
     def loading(self) -> int | None:
         """Return a number that grows while the snapshot arrives and loads; None once it is loaded.
