@@ -72,6 +72,9 @@ class Cluster:
     def form(self) -> None:
         """Introduce the servers, assign the slots, attach the replicas, and wait until all members know it."""
         clients = [self.client(n) for n in range(6)]
+        # Left to themselves, a primary and its replica may end with the same epoch. Then a takeover gets no higher one.
+        for client, epoch in zip(clients, (4, 5, 6, 1, 2, 3), strict=True):
+            client.execute_command("CLUSTER SET-CONFIG-EPOCH", epoch)
         for number in range(1, 6):
             clients[0].execute_command("CLUSTER MEET", "127.0.0.1", self.first + number)
         for number, client in enumerate(clients[:3]):
