@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.kit.lab.common import apt_get, run
 from tests.kit.releases import CACHE
 
 SOURCE = Path(__file__).with_name("tally.c")
@@ -33,10 +34,12 @@ def redisearch() -> Path:
     with (place / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not file.exists():
-            script = "apt-get download redis-redisearch && dpkg-deb -x redis-redisearch_*.deb ."
-            done = subprocess.run(["sh", "-c", script], cwd=place, capture_output=True, text=True, timeout=300)
+            if not shutil.which("apt-get"):
+                pytest.skip("there is no apt-get to download Debian's redis-redisearch")
+            done = apt_get("download", "redis-redisearch", check=False, cwd=place)
             if done.returncode:
                 pytest.skip(f"Debian's redis-redisearch could not be downloaded: {done.stderr[-200:]}")
+            run("dpkg-deb", "-x", max(place.glob("redis-redisearch_*.deb")), place)
     return file
 
 

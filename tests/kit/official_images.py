@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 from tests.kit.kubernetes import KubernetesLab
 from tests.kit.lab import sources
-from tests.kit.lab.common import LabError, cache_dir, install_tools, locked, run
+from tests.kit.lab.common import LabError, apt_get, cache_dir, install_tools, locked, run
 
 from shardwright.app.project.engine_image import build_image
 from shardwright.platforms.kubernetes.control.image_libraries import needed
@@ -118,9 +118,9 @@ def _fetch_source(work: Path) -> Path:
         "State::Lists": work / "lists",
         "Cache": work,
     }
-    apt = ("env", f"--chdir={work}", "apt-get", "-q", *(f"-oDir::{name}={path}" for name, path in own.items()))
-    run(*apt, "update", timeout=600)
-    run(*apt, "source", "--download-only", "busybox", timeout=600)
+    options = [f"-oDir::{name}={path}" for name, path in own.items()]
+    apt_get(*options, "update")
+    apt_get(*options, "source", "--download-only", "busybox", cwd=work)
     run("tar", "-xf", next(work.glob("busybox_*.orig.tar.bz2")), "-C", work, timeout=300)
     return next(work.glob("busybox-*/"))
 

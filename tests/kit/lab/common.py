@@ -12,6 +12,8 @@ from pathlib import Path
 
 CACHE_VARIABLE = "SHARDWRIGHT_LAB_CACHE"
 DEFAULT_CACHE = "/var/cache/shardwright-lab"
+APT_LOCK = Path("/etc/apt")
+"""Locked while apt-get runs, also by scripts/common. Every user can open it, whatever the checkout or the cache."""
 
 TOOLS = {
     "systemd-nspawn": "systemd-container",
@@ -84,9 +86,10 @@ def wait_for(condition: Callable[[], bool], limit: float, what: str, interval: f
 
 @contextmanager
 def locked(path: Path, limit: float = 600) -> Iterator[None]:
-    """Hold an exclusive lock on the file `path`; the kernel frees it if the holder is killed."""
+    """Hold an exclusive lock on the file or directory `path`; the kernel frees it if the holder is killed."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    with path.open("a") as handle:
+    handle = os.open(path, os.O_RDONLY if path.is_dir() else os.O_WRONLY | os.O_CREAT, 0o666)
+    try:
 
         def taken() -> bool:
             try:
@@ -97,13 +100,21 @@ def locked(path: Path, limit: float = 600) -> Iterator[None]:
 
         wait_for(taken, limit, f"the lock {path}", interval=0.2)
         yield
+    finally:
+        os.close(handle)
+
+
+def apt_get(*words: str, check: bool = True, cwd: Path = Path("/")) -> subprocess.CompletedProcess[str]:
+    """Run apt-get on this machine, one at a time: `update` does not wait for another one, whatever its options."""
+    command = ("apt-get", "-qy", "-o", "DPkg::Lock::Timeout=120", *words)
+    with locked(APT_LOCK, limit=900):
+        return run("env", f"--chdir={cwd}", "DEBIAN_FRONTEND=noninteractive", *command, check=check, timeout=600)
 
 
 def install_tools(missing: Sequence[str], packages_of: Mapping[str, str] = TOOLS) -> None:
     """Install the Debian packages that provide the missing tools."""
     packages = sorted({packages_of[tool] for tool in missing})
-    quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
-    command = ("apt-get", "install", "-qy", "--no-install-recommends", *packages)
-    if run(*command, check=False, timeout=600, env=quiet).returncode:
-        run("apt-get", "update", "-q", timeout=600, env=quiet)
-        run(*command, timeout=600, env=quiet)
+    install = ("install", "--no-install-recommends", *packages)
+    if apt_get(*install, check=False).returncode:
+        apt_get("update")
+        apt_get(*install)

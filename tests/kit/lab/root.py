@@ -17,7 +17,7 @@ from pathlib import Path
 
 from tests.kit.lab import sources
 from tests.kit.lab.added_layers import ADDED_LAYERS
-from tests.kit.lab.common import TOOLS, cache_dir, install_tools, locked, run
+from tests.kit.lab.common import TOOLS, apt_get, cache_dir, install_tools, locked, run
 from tests.kit.lab.seed import SEED_SCRIPT, seed_files
 
 SUITES = ("bookworm", "trixie", *ADDED_LAYERS)
@@ -70,7 +70,7 @@ def ensure_layers(suite: str = "bookworm", say: Callable[[str], None] = lambda t
     with locked(cache / f"build-{suite}.lock", limit=1800):
         archive = sources.debian_archive()
         if not archive.keyring.exists():
-            run("apt-get", "install", "-qy", "debian-archive-keyring", timeout=600)
+            apt_get("install", "debian-archive-keyring")
         root = cache / f"root-{suite}-{_digest(DEBOOTSTRAP_RECIPE, suite, BASE_PACKAGES, asdict(archive))}"
         if not root.exists():
             say(f"debootstrap of {suite} (about a minute, once)")
