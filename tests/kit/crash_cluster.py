@@ -72,6 +72,8 @@ class Cluster:
     def form(self) -> None:
         """Introduce the servers, assign the slots, attach the replicas, and wait until all members know it."""
         clients = [self.client(n) for n in range(6)]
+        for client in clients:  # the guard holds new servers until a deploy releases them
+            client.config_set("repl-diskless-sync-delay", 0)
         # Left to themselves, a primary and its replica may end with the same epoch. Then a takeover gets no higher one.
         for client, epoch in zip(clients, (4, 5, 6, 1, 2, 3), strict=True):
             client.execute_command("CLUSTER SET-CONFIG-EPOCH", epoch)
@@ -242,6 +244,18 @@ class Cluster:
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
         wait_for(lambda: not any(alive(pid) for pid in pids), "they are gone")
+
+    def delete_files(self, number: int) -> None:
+        """Delete the data files of a stopped member, as someone does who needs room on the disk."""
+        shutil.rmtree(self.data(number) / "appendonlydir", ignore_errors=True)
+        (self.data(number) / "dump.rdb").unlink(missing_ok=True)
+
+    def reinstall(self, number: int) -> None:
+        """Give a stopped member a new, empty data directory."""
+        shutil.rmtree(self.data(number))
+        self.data(number).mkdir()
+        Path(self.made.instance(number).config).with_suffix(".expected").unlink()
+        assert self.made.guard("adopt", str(self.first + number)).returncode == 0
 
     def lost(self, wanted: Iterable[str] | None = None) -> int:
         """How many of the confirmed keys, or of the `wanted` ones, the cluster has lost."""

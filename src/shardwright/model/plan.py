@@ -22,7 +22,7 @@ from shardwright.model.security_steps import (
     SetUsers,
     UsePassword,
 )
-from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, Promote, StopMonitoring, TellPassword
+from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.slots import SlotSet
 
@@ -145,6 +145,16 @@ class Failover:
 
 
 @dataclass(frozen=True, slots=True)
+class Promote:
+    """Make the replica `node` a primary without a vote: its primary is gone, or no Sentinel watches one."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"make {self.node} the primary"
+
+
+@dataclass(frozen=True, slots=True)
 class Forget:
     """Make `node` forget the node with this ID."""
 
@@ -251,6 +261,7 @@ class Until(StrEnum):
     - `CLOSED`: no slot is migrating or importing.
     - `MOVED`: every node sees the targets as owners of the moved slots.
     - `FAILED_OVER`: the new nodes are primaries, and the cluster is whole.
+    - `PROMOTED`: the promoted nodes own slots, and no node lists a missing primary as their owner.
     - `FORGOTTEN`: no node or Sentinel lists the forgotten nodes.
     - `DETACHED`: the Sentinels watch no primary, and the servers copy none.
     - `EMPTY`: the reset nodes know no other nodes and hold no data.
@@ -281,6 +292,7 @@ class Until(StrEnum):
     CLOSED = "closed"
     MOVED = "moved"
     FAILED_OVER = "failed-over"
+    PROMOTED = "promoted"
     FORGOTTEN = "forgotten"
     DETACHED = "detached"
     EMPTY = "empty"

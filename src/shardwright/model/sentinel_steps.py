@@ -49,16 +49,6 @@ class StopMonitoring:
 
 
 @dataclass(frozen=True, slots=True)
-class Promote:
-    """Make the replica `node` a primary, while no Sentinel watches one."""
-
-    node: Seat
-
-    def __str__(self) -> str:
-        return f"make {self.node} the primary"
-
-
-@dataclass(frozen=True, slots=True)
 class Detach:
     """Take the server `node` out of the deployment. It keeps its data, refuses writes, and disconnects its clients."""
 

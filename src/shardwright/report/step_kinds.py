@@ -35,6 +35,6 @@ KINDS: Mapping[type[plan.Step], str] = {
     sentinel_steps.ForgetLost: "ForgetLost",
     sentinel_steps.TellPassword: "TellPassword",
     sentinel_steps.StopMonitoring: "StopMonitoring",
-    sentinel_steps.Promote: "Promote",
+    plan.Promote: "Promote",
     sentinel_steps.Detach: "Detach",
 }

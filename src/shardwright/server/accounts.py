@@ -16,6 +16,8 @@ from shardwright.model.wire import Command, Reply
 from shardwright.spec.model import UserSpec
 
 ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode"))
+_GUARD = "shardwright:guard"
+"""The user with which the guard releases a held replica. Only that process knows its password, and deletes it afterwards."""
 _REPLICATION = {"psync", "replconf", "ping"}
 """The commands that a replica sends to its primary."""
 _FAILOVER = {"info", "multi", "slaveof", "config|rewrite", "client|kill", "exec"}
@@ -109,8 +111,9 @@ def read_accounts(replies: Sequence[Reply]) -> Accounts | None:
 
 
 def users_of(lines: Iterable[bytes]) -> dict[str, User]:
-    """Return the users by name, from the lines of ACL LIST."""
-    return {user.name: user for user in (_user(line.decode("utf-8", "replace")) for line in lines)}
+    """Return the users by name, from the lines of ACL LIST. Leaves out the guard's, unless it needs no password."""
+    users = (_user(line.decode("utf-8", "replace")) for line in lines)
+    return {user.name: user for user in users if user.name != _GUARD or user.open}
 
 
 def _hash(password: bytes) -> str:

@@ -166,17 +166,18 @@ data:
     # HOST PORT: asks a server about itself and about the node `me`, and sets:
     #   heard    said; refused (nothing listens); or silent (no answer in time, or an unreadable one, which is in `words`)
     #   role, link (up, down), loading (0, 1), replid and offset (its position in the replication stream)
+    #   filled   whether it has keys (yes, no)
     #   age      of a replica: seconds since it last heard from its primary; -1 if it has not since its start
     #   own      whether it owns slots; follows: whether `me` is its primary (yes, no)
-    #   kept     whether `me` still owns `slot` in its view: yes, no (another node does), or unknown (no node does)
+    #   holder   the ID of the node that owns `slot` in its view; - if no node does
     #   size     number of primaries with slots; alive: how many of them it is linked to, without `me`; gone: the others
     ask_server() {
-        role='' link='' loading='' replid='' offset='' age='' own='' follows='' kept='' size='' alive='' gone='' words=''
-        talk "$1" "$2" 'INFO replication' 'INFO persistence' 'CLUSTER NODES'
+        role='' link='' loading='' replid='' offset='' age='' own='' follows='' holder='' filled='' size='' alive='' gone='' words=''
+        talk "$1" "$2" 'INFO replication' 'INFO persistence' 'INFO keyspace' 'CLUSTER NODES'
         case $? in 0) heard=said ;; 1) heard=refused ;; *) heard=silent words=$(printf '%s\n' "$said" | tail -n 1) ;; esac
         [ "$heard" = said ] || return 1
         {
-            read -r role link loading replid offset age own follows kept size alive
+            read -r role link loading replid offset age own follows holder filled size alive
             read -r gone
             read -r words
         } <<EOF
@@ -191,12 +192,13 @@ data:
             function word(name, other) { return name in info ? info[name] : other }
             /^-/ && error == "" { error = $0 }
             /^[a-z_0-9]+:[^ ]*$/ { at = index($0, ":"); info[substr($0, 1, at - 1)] = substr($0, at + 1) }
+            /^db[0-9]+:keys=[1-9]/ { filled = 1 }
             NF >= 8 && length($1) == 40 {
                 slots = 0
                 for (n = 9; n <= NF; n++) if ($n !~ /^\[/) {
                     slots = 1
                     ends = split($n, range, "-")
-                    if (slot >= range[1] + 0 && slot <= range[ends] + 0) kept = $1 == me ? "yes" : "no"
+                    if (slot >= range[1] + 0 && slot <= range[ends] + 0) holder = $1
                 }
                 if ($3 ~ /myself/) { own = slots; follows = $4 == me }
                 if (!slots) next
@@ -210,7 +212,8 @@ data:
                 age = link == "up" ? word("master_last_io_seconds_ago", 0) : word("master_link_down_since_seconds", -1)
                 offset = word("role", "") == "master" ? word("master_repl_offset", 0) : word("slave_repl_offset", 0)
                 print word("role", "-"), link, word("loading", 0), word("master_replid", "-"), offset, age, \
-                    (own ? "yes" : "no"), (follows ? "yes" : "no"), (kept == "" ? "unknown" : kept), size + 0, alive + 0
+                    (own ? "yes" : "no"), (follows ? "yes" : "no"), (holder == "" ? "-" : holder), (filled ? "yes" : "no"), \
+                    size + 0, alive + 0
                 print gone
                 print error
             }'

@@ -20,12 +20,20 @@ from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection, unreadable
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 
 if TYPE_CHECKING:
     from shardwright.app.hosts.site import HostSite
+
+
+@dataclass(frozen=True, slots=True)
+class _Ending:
+    """How a server has ended: as ``replica``, ``primary`` or ``crashed`` primary; and whether it has no data files."""
+
+    role: str
+    empty: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +75,7 @@ class HostPower:
         self.site.change(self.session, title, changes)
         if not last or not seats or self.session.request.dry:
             return
-        if killed := [seat for seat, role in self._last_roles().items() if role == "crashed" and seat in seats]:
+        if killed := [seat for seat, end in self._endings().items() if end.role == "crashed" and seat in seats]:
             text = f"nothing runs, but {listed(killed)} did not end in order, and may not have saved the last writes"
             hint = f"read the end of the log; shardwright start {ENVIRONMENT}  then asks the replicas for newer data"
             raise ApplyError("stop-incomplete", text, hint=hint)
@@ -75,7 +83,7 @@ class HostPower:
     def start_order(self) -> Iterator[tuple[str, Sequence[Seat]]]:
         """See `Power.start_order`.
 
-        The guard of a primary that crashed waits for replicas and Sentinels, so it starts together with them.
+        The guard of a primary that crashed or has no data waits for replicas and Sentinels, so it starts together with them.
         """
         hosts = self.site.included
         for host in hosts:
@@ -83,15 +91,19 @@ class HostPower:
         if error := stale_sentinels(saved_roles(*host.blueprint_and_state) for host in hosts):
             raise error
         stopped = [one.spoken_to for host in hosts for one in _processes(host) if not _runs(one, host)]
-        roles = {seat: role for seat, role in self._last_roles().items() if seat in stopped}
-        primaries = [seat for seat, role in roles.items() if role == "primary"]
-        replicas = [seat for seat, role in roles.items() if role == "replica"]
+        endings = {seat: end for seat, end in self._endings().items() if seat in stopped}
+        persistence = self.session.environment.spec.persistence
+        if persistence.aof or persistence.save:
+            for host in hosts:
+                _require_current_guard(host, [seat for seat, end in endings.items() if end.empty])
+        primaries = [seat for seat, end in endings.items() if end.role == "primary" and not end.empty]
+        replicas = [seat for seat, end in endings.items() if end.role == "replica"]
         yield "start primaries", primaries
-        if "crashed" in roles.values():
+        if len(primaries) + len(replicas) < len(endings):
             yield "start all others", [seat for seat in stopped if seat not in primaries]
         else:
             yield "start replicas", replicas
-            yield "start Sentinels and sidecars", [seat for seat in stopped if seat not in roles]
+            yield "start Sentinels and sidecars", [seat for seat in stopped if seat not in endings]
 
     def start(self, title: str, seats: Collection[Seat]) -> None:
         """See `Power.start`."""
@@ -106,16 +118,17 @@ class HostPower:
         """See `Power.end_stop`."""
         self.site.change(self.session, "enable services", lambda h: tuple(power.enable_changes(*h.blueprint_and_state)))
 
-    def _last_roles(self) -> dict[Seat, str]:
-        def read(host: HostInspection) -> dict[Seat, str]:
+    def _endings(self) -> dict[Seat, _Ending]:
+        def read(host: HostInspection) -> dict[Seat, _Ending]:
             blueprint = host.blueprint_and_state[0]
             output = self.site.access.shell.read(host.spec, power.last_roles_script(blueprint), seconds=LOOK_SECONDS)
-            roles = dict(line.partition(" ")[::2] for line in output.lines)
-            if not all(str(one.endpoint.port) in roles for one in blueprint.servers):
+            rows = (words for words in map(str.split, output.lines) if len(words) == 3)
+            endings = {port: _Ending(role, files == "empty") for port, role, files in rows}
+            if not all(str(one.endpoint.port) in endings for one in blueprint.servers):
                 raise unreadable(host.spec, "the roles of its servers could not be read", output)
-            return {one.seat: roles[str(one.endpoint.port)] for one in blueprint.servers}
+            return {one.seat: endings[str(one.endpoint.port)] for one in blueprint.servers}
 
-        return {seat: role for roles in run_parallel(read, self.site.included) for seat, role in roles.items()}
+        return {seat: end for endings in run_parallel(read, self.site.included) for seat, end in endings.items()}
 
 
 def _processes(host: HostInspection) -> Sequence[Instance]:
@@ -132,6 +145,17 @@ def _runs(instance: Instance, host: HostInspection) -> bool:
 
 def _is_ending(instance: Instance, host: HostInspection) -> bool:
     return host.blueprint_and_state[1].unit(instance.service).active == "deactivating"
+
+
+def _require_current_guard(host: HostInspection, empty: Collection[Seat]) -> None:
+    """Refuse to start a server without data under a guard of an earlier release, which would let it empty its replicas."""
+    blueprint, state = host.blueprint_and_state
+    names = [one.name for one in blueprint.servers if one.seat in empty]
+    guard = next(file for file in blueprint.files if file.path == blueprint.guard)
+    if names and state.path(guard.path).sha256 != sha256_of(guard.content):
+        text = f"{subject(host.spec)}: found no data files of {listed(names)}, and {guard.path} is not up to date"
+        hint = f"shardwright deploy {ENVIRONMENT}  updates it, and starts the servers without harm to the other copies"
+        raise PlanError("changes-pending", text, hint=hint)
 
 
 def _require_deployed(host: HostInspection) -> None:

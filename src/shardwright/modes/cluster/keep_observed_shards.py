@@ -18,6 +18,7 @@ from dataclasses import replace
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Shard, Topology
 
 CHANGES = 4
@@ -38,6 +39,7 @@ def keep_observed_shards(topology: Topology, state: ClusterState) -> Topology:
     """
     if any(seat.shard for seat in topology.nodes):
         return topology
+    state = after_promotions(state)
     members = [s for s in topology.spares if not s.leaving and s in state.nodes]
     pool = [*topology.nodes, *members]
     leaders = _leading(pool, len(topology.shards), state)

@@ -48,6 +48,13 @@ def merge_views(observation: Observation, spares: Collection[Seat] = ()) -> Clus
     )
 
 
+def with_views(state: ClusterState, changed: Mapping[Seat, NodeView]) -> ClusterState:
+    """The state with some views replaced. It keeps what the hosts have told about restarts, addresses and memory."""
+    views = {**state.views, **state.resting, **changed}
+    seen = merge_views(Observation(views, {**state.silences, **state.absent}), {*state.resting, *state.absent})
+    return replace(seen, outdated=state.outdated, announce=state.announce, refused=state.refused, memory=state.memory)
+
+
 def _resting(views: Mapping[Seat, NodeView], spares: Collection[Seat]) -> frozenset[Seat]:
     """The spares that know no other node and that no other node knows.
 

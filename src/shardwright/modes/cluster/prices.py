@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from shardwright.model.plan import Failover, Forget, Phase, Plan, Replicate, Reset, Restart, Step, Until
+from shardwright.model.plan import Failover, Forget, Phase, Plan, Promote, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
@@ -192,6 +192,8 @@ class _Copies:
                 self.follows[step.node] = step.primary
             elif isinstance(step, Failover):
                 self._hand_over(step)
+            elif isinstance(step, Promote):
+                self.holding.add(step.node)
             elif isinstance(step, Reset):
                 self.follows.pop(step.node, None)
                 self.holding.discard(step.node)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.login import Login
-from shardwright.model.plan import Configure, ForceFullResync, Replicate, Step
+from shardwright.model.plan import Configure, ForceFullResync, Promote, Replicate, Step
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
-from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, Promote, StopMonitoring, TellPassword
+from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.forget_lost import RELEASED
 from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from shardwright.model.endpoint import host_port
-from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
+from shardwright.model.plan import Configure, Failover, Phase, Promote, Restart, Step, Until
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Detach, ForgetLost, Promote, StopMonitoring
+from shardwright.model.sentinel_steps import Detach, ForgetLost, StopMonitoring
 from shardwright.modes.sentinel.forget_lost import real_strangers
 from shardwright.modes.sentinel.state import State, incomplete, unlinked
 from shardwright.modes.sentinel.switchover import is_preferred

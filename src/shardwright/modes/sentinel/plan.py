@@ -2,7 +2,7 @@
 
 Replicas come first: when the Sentinels start to watch the primary, they find its replicas there. Then come settings
 that can be changed live, and last everything that needs a restart or a failover. A new plan after any phase gives the
-remaining ones.
+remaining ones. A held replica is released only when it has its copy.
 
 Sentinels that name the wrong primary all stop watching before any of them watches the right one. Otherwise, one with a
 higher epoch would convince the others again.
@@ -15,10 +15,23 @@ from dataclasses import replace
 
 from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Configure, Failover, ForceFullResync, Hazard, Phase, Plan, Replicate, Until, steps_of
+from shardwright.model.plan import (
+    Configure,
+    Failover,
+    ForceFullResync,
+    Hazard,
+    Phase,
+    Plan,
+    Promote,
+    Replicate,
+    Step,
+    Until,
+    steps_of,
+)
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Monitor, Promote, StopMonitoring
+from shardwright.model.sentinel_steps import Monitor, StopMonitoring
+from shardwright.modes.replication.held_servers import COPY_DELAY, awaits_first_copy, is_held
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.replication.recopy import recopy_hazards
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
@@ -67,9 +80,12 @@ def plan(topology: Topology, state: State) -> Plan:
     recopies, recopy_risks = _recopies(topology, state, primary)
     watch = Phase("watch the primary", tuple(_watches(topology, state, primary)), Until.INTRODUCED, LIMIT)
     early, late = ((), (watch,)) if keeps_its_role(topology, state, primary) else ((watch,), ())
+    copying: tuple[Step, ...] = (*_releases(topology, state, [primary]), *_replicas(topology, state, primary))
+    replicas = [seat for seat in topology.nodes if seat != primary]
     phases = (
         *_repairs(state, primary, wrong),
-        Phase("copy the primary", tuple(_replicas(topology, state, primary)), Until.REPLICATING, COPY_LIMIT),
+        Phase("copy the primary", copying, Until.REPLICATING, COPY_LIMIT),
+        Phase("release new replicas", tuple(_releases(topology, state, replicas)), Until.REPLICATING, LIMIT),
         *early,
         Phase("set the Sentinels", tuple(_options(topology, state)), Until.CONFIGURED, LIMIT),
         *recopies,
@@ -139,10 +155,19 @@ def _repairs(state: State, primary: Seat, wrong: Sequence[Seat]) -> Iterator[Pha
 
 
 def _replicas(topology: Topology, state: State, primary: Seat) -> Iterator[Replicate]:
-    at = state.servers[primary].at
-    return (
-        Replicate(seat, primary) for seat in topology.nodes if seat != primary and state.servers[seat].primary != at
-    )
+    """A held replica gets a step even if it follows the primary already, so that the phase waits for its copy."""
+    for seat in topology.nodes:
+        view = state.servers[seat]
+        if seat != primary and (view.primary != state.servers[primary].at or awaits_first_copy(view)):
+            yield Replicate(seat, primary)
+
+
+def _releases(topology: Topology, state: State, seats: Sequence[Seat]) -> Iterator[Configure]:
+    """Let held servers feed replicas and be elected. The guard does that, too, but a plan does not rely on it."""
+    wanted = {name: value for name, value in topology.settings if name in (COPY_DELAY, PRIORITY)}
+    for seat in seats:
+        if is_held(state.servers[seat]):
+            yield from setting_steps(seat, state.servers[seat], wanted)
 
 
 def _recopies(topology: Topology, state: State, primary: Seat) -> tuple[list[Phase], list[Hazard]]:
@@ -176,6 +201,8 @@ def _settings(topology: Topology, state: State, primary: Seat, rolled: Sequence[
     differs = [step for seat, view in asked.items() for step in setting_steps(seat, view, wanted)]
     failover = next((step for step in steps_of(rolled) if isinstance(step, Failover)), None)
     lent = {(failover.node, PRIORITY)} if failover is not None else set()
+    released = set(_releases(topology, state, topology.nodes))
+    differs = [step for step in differs if step not in released]
     untried = untried_settings(differs, asked)
     doubted = {pair for pair in untried if pair[0] in {name for _, name in state.refused}}
     steps = [s for s in differs if (s.node, s.setting) not in lent | state.refused and s.pair not in doubted]

@@ -12,7 +12,7 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
-from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.load import ServerLoad
 
 Address = tuple[str, int]
@@ -232,6 +232,8 @@ def incomplete(topology: Topology, state: State) -> str:
             return f"{seat} does not know all {others} other Sentinels and {replicas} replicas yet ({known})"
         if lost := unreached(watch, state):
             return f"{seat} does not reach {lost[0]}"
+        if unaware := _taken_for_held(watch, state):
+            return f"{seat} does not know yet that {unaware[0]} can be elected"
         if watch.no_quorum:  # a Sentinel needs a moment to notice that others are back
             return f"{seat}: {watch.no_quorum}"
     return unsettled(state)
@@ -242,6 +244,13 @@ def unreached(watch: Watch, state: State) -> list[Seat]:
     lost = {at for at, known in (*watch.replicas.items(), *watch.sentinels.items()) if known.lost}
     replicas = [seat for seat, view in state.staying.items() if view.at in lost]
     return replicas + [seat for seat, view in state.sentinels.items() if view.at in lost and not seat.leaving]
+
+
+def _taken_for_held(watch: Watch, state: State) -> list[Seat]:
+    """The released replicas whose priority is still 0 for a Sentinel. It reads that every 10 s."""
+    unelectable = {at for at, known in watch.replicas.items() if not known.priority}
+    replicas = {seat: view for seat, view in state.staying.items() if view.at in unelectable}
+    return [seat for seat, view in replicas.items() if view.settings.get(PRIORITY, "0") != "0"]
 
 
 def outvoted(watch: Watch, state: State) -> bool:

@@ -7,9 +7,11 @@ from collections.abc import Iterator, Mapping
 from shardwright.engines import ENGINES, advisories, engine_of
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import SpecError
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
+from shardwright.modes.replication.held_servers import HOLD_SETTINGS, is_held
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.module_findings import module_findings
 from shardwright.modes.settings.wanted import Wanted
@@ -95,6 +97,13 @@ def _advised(product: str, text: str) -> Iterator[Finding]:
 def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
     absent = missing_modules(wanted.modules, server.modules or ())
     settings = {**dict(wanted.settings), **dict(wanted.live)}
+    if is_held(server):
+        settings = {name: value for name, value in settings.items() if name not in HOLD_SETTINGS}
+        message = f"{seat} has started without data, so it is held: it feeds no replica, and can't be elected"
+        hint = (
+            f"shardwright deploy {ENVIRONMENT}  gives it its place and releases it; do not change its settings by hand"
+        )
+        yield Finding("setting-differs", Severity.ERROR, str(seat), message, hint)
     for name, value in differing_settings(settings, server.settings, server.product, server.version).items():
         found = server.settings.get(name)
         if name == MAXCLIENTS and found is not None and found.isdigit() and value.isdigit() and int(found) < int(value):

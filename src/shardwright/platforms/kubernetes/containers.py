@@ -75,6 +75,7 @@ def container_values(spec: ClusterSpec, kube: KubernetesSpec, processes: Sequenc
         "sidecar_resources": kube.sidecar_resources,
         "peers": " ".join(pods),
         "sentinels": " ".join(f"{service_name(kube, pod)}:{ports['sentinel'][1]}" for pod in pods),
+        "servers": " ".join(f"{service_name(kube, pod)}:{kube.port}" for pod in pods),
         "primary_name": spec.sentinel.primary_name if spec.sentinel else "",
         "standalone": spec.mode is Mode.STANDALONE,
         "keeps": " ".join(processes[0].keeps),

@@ -18,8 +18,8 @@ from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.control.refused_steps import TRIES
 from shardwright.modes.cluster.election_times import failover_limit
 from shardwright.modes.cluster.plan.open_slots import name_owners_phase, open_slots_phase
-from shardwright.modes.cluster.plan.refusals import successors
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.survivors import successors
 
 PAUSE = 0.5
 """Seconds between two looks."""

@@ -206,7 +206,8 @@ def await_views(topology: Topology, context: RunContext) -> ClusterState:
         state = read_state(topology, context.transport)
         reasons = {silence.reason for silence in state.silences.values()}
         waited = context.clock.now() - started
-        limit = LOADING_LIMIT if reasons == {"loading"} else ABSENT_LIMIT if _absent(state, context) else START_LIMIT
+        loading = reasons == {"loading"} or (not reasons and any(view.loading for view in state.views.values()))
+        limit = LOADING_LIMIT if loading else ABSENT_LIMIT if _absent(state, context) else START_LIMIT
         first = next(iter(state.silences.values()), None)
         detail = f"{first.seat}: {first.detail}" if first else still_settling(state)
         if not detail and state.disputes and waited < DISPUTE_LIMIT and not rivals_phase(state):

@@ -27,10 +27,18 @@ from shardwright.modes.cluster.control.observe import TIMEOUT, observe, refit
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.functions import functions_phase
-from shardwright.modes.cluster.plan.lost_shards import WHILE_RESTORING, give_up_lost_shards_phase, is_restoring
+from shardwright.modes.cluster.plan.lost_shards import (
+    WHILE_RESTORING,
+    detach_empty_replicas_phase,
+    give_up_lost_shards_phase,
+    is_restoring,
+)
+from shardwright.modes.cluster.plan.promotions import promotion_phases
 from shardwright.modes.cluster.plan.refusals import leftover_ids, lost_owners, refuse_failing_disks, refuse_unsafe_state
+from shardwright.modes.cluster.plan.reset import after_resets
 from shardwright.modes.cluster.plan.slot_owners import assign
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
@@ -73,15 +81,17 @@ def plan_refill(topology: Topology, context: RunContext, saved_in: Callable[[Slo
     topology = replace(topology, settings=tuple((WHILE_RESTORING | wanted).items()))
     topology, state = refit(topology, await_views(topology, context), context.transport)
     refuse_unsafe_state(topology, state)
+    recovery, state = _recovery(state)
     rest = give_up_lost_shards_phase(state)[2]
     owners = sorted(seat for seat, node in state.nodes.items() if node.slots)
     if not (owners and (shards := _new_shards(topology, rest))):
         if owners or lost_owners(state) or not _held(rest):
             _refuse_without_servers(topology.name, rest.uncovered - SlotSet.of(*_held(rest)), owners, saved_in)
-        return Refill(topology, rest.uncovered)
+        return Refill(topology, rest.uncovered, before=recovery)
     seats, usual = [shard.primary for shard in shards], {**state.nodes[owners[0]].view.settings, **wanted}
     slots = Phase("assign slots", tuple(AddSlots(shard.primary, shard.slots) for shard in shards), Until.PREPARED, 20.0)
     before = (
+        *recovery,
         Phase("prepare", _highest_epochs(seats, state), Until.PREPARED, 20.0),
         Phase("introduce", tuple(Meet(seat, owner) for seat in seats for owner in owners), Until.INTRODUCED, 60.0),
         Phase("prepare the restore", _configure(seats, WHILE_RESTORING, temporary=True), Until.WRITABLE, 60.0),
@@ -109,12 +119,12 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
             raise ApplyError("restore-failed", text, hint="run the same command again")
         return state
 
+    for phase in made.before:  # as a last try, a phase is done or fails; only an epoch that comes too late is skipped
+        runner.carry_out(phase, look(), last=True)
     if not made.shards:
         if forget := give_up_lost_shards_phase(state := look())[0]:
             runner.carry_out(forget, state, last=True)
         return
-    for phase in made.before:  # as a last try, a phase is done or fails; only an epoch that comes too late is skipped
-        runner.carry_out(phase, look(), last=True)
     context.require_lock()
     context.record.extend([made.restore])
     write()
@@ -126,6 +136,14 @@ def refill(made: Refill, context: RunContext, write: Callable[[], object], check
         state = look()
         check()
         runner.carry_out(last, state, last=True)
+
+
+def _recovery(state: ClusterState) -> tuple[tuple[Phase, ...], ClusterState]:
+    """The phases that bring back the shards with a surviving copy, and free the empty members of the others."""
+    phases, state = promotion_phases(state), after_promotions(state)
+    if detaching := detach_empty_replicas_phase(state):
+        return (*phases, detaching), after_resets(state, [step.node for step in detaching.steps])
+    return phases, state
 
 
 def _highest_epochs(seats: Sequence[Seat], state: ClusterState) -> tuple[SetEpoch, ...]:

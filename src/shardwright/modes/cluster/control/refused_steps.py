@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.errors import ApplyError
-from shardwright.model.plan import Failover, ForceFullResync, Phase, Replicate, SetEpoch, Until
+from shardwright.model.plan import Failover, ForceFullResync, Phase, Promote, Replicate, SetEpoch, Until
 from shardwright.modes.cluster.control.apply import Refusal
 from shardwright.server.error_replies import RefusalReason
 
@@ -35,7 +35,7 @@ def already_done(refusal: Refusal) -> bool:
     run has introduced it to others, so that it needs no config epoch.
     """
     match refusal.step:
-        case Failover():
+        case Failover() | Promote():
             return refusal.reason in (RefusalReason.NOT_A_REPLICA, RefusalReason.PRIMARY_DOWN)
         case ForceFullResync():
             return refusal.reason is RefusalReason.READONLY

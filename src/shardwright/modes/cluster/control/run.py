@@ -32,6 +32,7 @@ from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.cluster.verify.users import users
 from shardwright.modes.replication.control.compare_replicas import differing_replicas, replica_findings
+from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.silence_remedies import lacking_rights
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
@@ -262,6 +263,12 @@ def await_ready(topology: Topology, context: RunContext) -> None:
         seat, lack = next(iter(unmet.items()))
         context.progress(ProgressEvent(Moment.WAITING, "wait for all nodes", f"{seat}: {lack}"))
         clock.sleep(min(0.1 + waited / 10, 1.0))
+        state = read_state(topology, context.transport)
+    end = clock.now() + RELEASE_LIMIT
+    while still_held({seat: state.nodes[seat].view for seat in topology.nodes if seat in state.nodes}):
+        if clock.now() > end:
+            return
+        clock.sleep(0.2)
         state = read_state(topology, context.transport)
 
 

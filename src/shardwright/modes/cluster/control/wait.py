@@ -355,6 +355,17 @@ def _failed_over(phase: Phase, topology: Topology, state: ClusterState) -> Unmet
     return dict.fromkeys(following, "is not the primary yet") or not_whole(topology, state)
 
 
+def _promoted(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    unmet: dict[Seat, str] = {}
+    for step in phase.steps:
+        node = state.nodes.get(step.node)
+        if node is None or not node.slots:
+            unmet[step.node] = "is not the primary yet"
+        elif any(stranger.slots & node.slots for stranger in state.strangers):
+            unmet[step.node] = "is not known to all nodes as the primary yet"
+    return unmet
+
+
 def _moved(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
     """Every node must know the new owners, because clients may ask any node."""
     moved: dict[NodeId, SlotSet] = {}
@@ -411,6 +422,7 @@ _CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
     Until.OWNER_KNOWN: _owner_known,
     Until.CLOSED: _closed,
     Until.FAILED_OVER: _failed_over,
+    Until.PROMOTED: _promoted,
     Until.MOVED: _moved,
     Until.FORGOTTEN: _forgotten,
     Until.EMPTY: _empty,

@@ -5,8 +5,10 @@ Pure and deterministic; one file for each rule.
 The order of the phases keeps the data safe:
 
 1. Refuse to plan if the state can't be trusted. Nothing is changed.
+   Then promote the replicas of primaries that are gone.
 2. Announce new addresses, close open slots, and restart outdated servers that are not in the cluster yet.
-3. Prepare each node alone, introduce the members of each shard, make replicas, and join the shards.
+3. Prepare each node alone, introduce the members of each shard, make replicas, and join the shards. Release held
+   servers.
 4. Copy functions, then move slots. The new owners have their replicas by then.
 5. Make drained nodes replicas, remove spares, and forget nodes that are gone.
 6. Change settings on one server, then on the others. Then restart the servers that need it.
@@ -31,14 +33,16 @@ from shardwright.modes.cluster.plan.force_full_resync import force_full_resync_p
 from shardwright.modes.cluster.plan.forget import forget_phase
 from shardwright.modes.cluster.plan.form import join_phases, meet_phase, prepare_phase, replicate_drained_phase
 from shardwright.modes.cluster.plan.functions import functions_phase
-from shardwright.modes.cluster.plan.lost_shards import give_up_lost_shards_phase
+from shardwright.modes.cluster.plan.lost_shards import detach_empty_replicas_phase, give_up_lost_shards_phase
 from shardwright.modes.cluster.plan.open_slots import name_owners_phase, open_slots_phase, slots_received
+from shardwright.modes.cluster.plan.promotions import promotion_phases
 from shardwright.modes.cluster.plan.refusals import (
     refuse_failing_disks,
     refuse_replicas_without_keys,
     refuse_unsafe_state,
     still_settling,
 )
+from shardwright.modes.cluster.plan.release import release_phases
 from shardwright.modes.cluster.plan.remove_spares import remove_spares_phase
 from shardwright.modes.cluster.plan.reset import after_resets, reset_phase
 from shardwright.modes.cluster.plan.reshard import reshard_phase, wait_for_agreement_phase
@@ -47,6 +51,7 @@ from shardwright.modes.cluster.plan.settings import settings_phases
 from shardwright.modes.cluster.plan.slot_owners import Assignment, assign
 from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
@@ -59,7 +64,7 @@ __all__ = ["Assignment", "assign", "plan", "require_consent", "still_settling"]
 def plan(topology: Topology, state: ClusterState) -> Plan:
     """Plan the steps that turn `state` into `topology`.
 
-    If nodes must be reset, the later phases are planned on the state that the reset will leave.
+    If nodes must be promoted or reset, the later phases are planned on the state that this will leave.
 
     Raises:
         ObservationError: a node of the topology gave no view (``nodes-silent``).
@@ -71,8 +76,12 @@ def plan(topology: Topology, state: ClusterState) -> Plan:
     print_of = fingerprint(topology, state)
     if rivals:
         return Plan((rivals,), vanished, print_of)
+    if promotions := promotion_phases(state):
+        later = plan(topology, after_promotions(state))
+        return Plan((*promotions, *later.phases), later.hazards, print_of)
     giving_up, lost, remaining = give_up_lost_shards_phase(state)
-    resets, hazards = reset_phase(topology, remaining)
+    detaching = detach_empty_replicas_phase(state)
+    resets, hazards = (detaching, ()) if detaching else reset_phase(topology, remaining)
     if resets is not None:
         later = plan(topology, after_resets(state, [step.node for step in resets.steps]))
         return Plan((resets, *later.phases), tuple(dict.fromkeys((*vanished, *hazards, *later.hazards))), print_of)
@@ -91,6 +100,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     handed = slots_received(closing)
     assignment = assign(topology, state, handed)
     prepare = prepare_phase(topology, state, assignment)
+    feeding, electable = release_phases(topology, state, assignment, prepare)
     introduce = meet_phase(topology, state, assignment)
     gathering, bare = join_phases(topology, state, assignment)
     move, many = reshard_phase(topology, state, assignment, handed)
@@ -108,9 +118,11 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         restart_idle_phase(topology, state),
         functions_phase(state, prepare),
         prepare,
+        feeding,
         introduce,
         force_full_resync_phase(state, (*gathering, drained)),
         *gathering,
+        electable,
         late,
         wait_for_agreement_phase(state, move) if move and not joining else None,
         functions_phase(state, move),
@@ -118,7 +130,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         drained,
         dismiss,
         forget_phase(topology, state),
-        *settings_phases(topology, state, assignment, (prepare, succeed)),
+        *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed)),
         *rolled.phases,
         *failover_phases(topology, state, rolled),
     ]

@@ -21,6 +21,7 @@ from shardwright.modes.cluster.plan.lost_shards import abandoned_restores
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.held_servers import awaits_first_copy
 from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
 
 SEEDS = 3
@@ -67,7 +68,8 @@ def join_phases(
         until = Until.REPLICATING if joins else Until.WHOLE
         phases.append(Phase("replicate", replicates, until, limit))
     apart = len(state.groups) > 1 or _not_joined(topology, state) or _unfinished(state) or bool(assignment.slots)
-    if joins or (apart and not replicates):
+    unsynced = any(awaits_first_copy(state.nodes[node].view) for node in topology.nodes)
+    if joins or ((apart or unsynced) and not replicates):
         phases.append(Phase("join", joins, Until.WHOLE, limit))
     return tuple(phases), hazards
 

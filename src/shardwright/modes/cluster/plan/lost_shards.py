@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from shardwright.model.plan import Configure, Forget, Hazard, Phase, Until
+from shardwright.model.plan import Configure, Forget, Hazard, Phase, Reset, Until
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.refusals import lost_owners
@@ -44,6 +44,13 @@ def abandoned_restores(state: ClusterState) -> Iterator[Configure]:
     for seat, node in state.nodes.items():
         if is_restoring(node.view) and not node.slots:
             yield from (Configure(seat, name, usual[name]) for name in WHILE_RESTORING if name in usual)
+
+
+def detach_empty_replicas_phase(state: ClusterState) -> Phase | None:
+    """Reset the replicas of lost shards, which have lost their data, too. A replica can't forget its primary."""
+    lost = {owner.id for owner in lost_owners(state)}
+    steps = tuple(Reset(seat, 0) for seat, node in state.nodes.items() if node.primary_id in lost)
+    return Phase("reset", steps, Until.EMPTY, 30.0) if steps else None
 
 
 def give_up_lost_shards_phase(state: ClusterState) -> tuple[Phase | None, tuple[Hazard, ...], ClusterState]:

@@ -11,15 +11,15 @@ from collections.abc import Sequence
 from shardwright.errors import ObservationError, PlanError, ServersSilent
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Plan
-from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS
 from shardwright.model.wording import count
-from shardwright.modes.cluster.domain_losses import owners_gone, votes_missing
+from shardwright.modes.cluster.domain_losses import owner_count, owners_gone, votes_missing
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
+from shardwright.modes.cluster.survivors import heir_of, is_displaced, successors, survivors
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
@@ -27,7 +27,7 @@ from shardwright.server.limits import disk_hint
 
 
 def refuse_unsafe_state(topology: Topology, state: ClusterState) -> None:
-    """Raise the first reason not to plan. Owners that are lost for good are no reason; see `lost_owners`.
+    """Raise the first reason not to plan. Owners that are lost for good or have an heir are no reason.
 
     Raises:
         ObservationError: ``nodes-silent``.
@@ -83,28 +83,26 @@ def refuse_replicas_without_keys(state: ClusterState, made: Plan) -> None:
 
 def is_gone(state: ClusterState, stranger: StrangerState) -> bool:
     """Whether a node owns no slots and can't return: it is dead, or another node answers at its address."""
-    return not stranger.slots and (stranger.dead or _displaced(state, stranger))
+    return not stranger.slots and (stranger.dead or is_displaced(state, stranger))
 
 
 def lost_owners(state: ClusterState) -> tuple[StrangerState, ...]:
-    """Dead owners of slots that no node of ours replicates. Their data is lost unless they come back.
+    """Dead owners of slots whose data no node of ours has. Their data is lost unless they come back.
 
     After a failover, some nodes may still list the dead owner with its slots. If one of our nodes claims these slots,
     they are not lost (`successors`).
     """
     gone = leftover_ids(state)
     leaving = {seat for seat, node in state.nodes.items() if node.id in gone}
-    copied = {node.primary_id for node in state.nodes.values()}
     return tuple(
         s
         for s in state.strangers
-        if s.slots and s.dead and s.id not in copied and not successors(state, s) and not leaving.issuperset(s.known_by)
+        if s.slots
+        and s.dead
+        and not survivors(state, s)
+        and not successors(state, s)
+        and not leaving.issuperset(s.known_by)
     )
-
-
-def successors(state: ClusterState, stranger: StrangerState) -> tuple[Seat, ...]:
-    """Our nodes that took over slots of this dead owner, while other nodes still list it as the owner."""
-    return tuple(e for e, node in state.nodes.items() if stranger.id in node.knows and node.slots & stranger.slots)
 
 
 def still_settling(state: ClusterState) -> str:
@@ -113,14 +111,16 @@ def still_settling(state: ClusterState) -> str:
     Examples: not all nodes have noticed yet that a node is down; a failed primary has a replica that will take over; a
     replica has taken over, but not all nodes know it; a primary comes back after its replica took over.
     """
-    primaries = {node.primary_id for node in state.nodes.values()}
     for stranger in state.strangers:
-        if is_gone(state, stranger):
+        if is_gone(state, stranger) or heir_of(state, stranger):
             continue
         name = f"{stranger.id[:8]} ({stranger.address or 'no address'}:{stranger.port})"
-        if not stranger.dead and (stranger.health is Health.SUSPECT or _displaced(state, stranger)):
+        if not stranger.dead and (stranger.health is Health.SUSPECT or is_displaced(state, stranger)):
             return f"{name} is down, and not all nodes have noticed yet"
-        if stranger.health is Health.FAILED and stranger.slots and stranger.id in primaries:
+        replicas = survivors(state, stranger) if stranger.slots else ()
+        if loading := [node.seat for node in replicas if node.view.loading]:
+            return f"{name} is down, and its replica {loading[0]} is loading its data"
+        if stranger.health is Health.FAILED and replicas:
             return f"{name} has failed, and its replica has not taken over yet"
         if heirs := successors(state, stranger):
             return f"{' and '.join(map(str, heirs))} took over from {name}, and not all nodes have heard of it yet"
@@ -138,12 +138,6 @@ def leftover_ids(state: ClusterState) -> frozenset[NodeId]:
     dead = {s.id for s in state.strangers if s.dead}
     nodes = state.nodes.values()
     return frozenset(n.id for n in nodes if n.knows and n.knows <= dead and not n.view.keys)
-
-
-def _displaced(state: ClusterState, stranger: StrangerState) -> bool:
-    places = {(n.view.address, n.view.port) for n in state.nodes.values()}
-    places |= {(view.address, view.port) for view in state.resting.values()}
-    return (stranger.address, stranger.port) in places
 
 
 def _silent(topology: Topology, state: ClusterState) -> None:
@@ -216,7 +210,7 @@ def _live_strangers(state: ClusterState) -> None:
                 hint="bring it back, so that it can be emptied; if it is lost, wait until the cluster has failed it over",
             )
         members = ", ".join(map(str, stranger.known_by[:6]))
-        if _displaced(state, stranger):
+        if is_displaced(state, stranger):
             raise PlanError(
                 "nodes-disagree",
                 f"{members} still believe that {stranger.id[:8]} is alive, but another node now answers at its address",
@@ -274,7 +268,9 @@ def _missing_owners(state: ClusterState) -> None:
     gone, lost = leftover_ids(state), {stranger.id for stranger in lost_owners(state)}
     leaving = {seat for seat, node in state.nodes.items() if node.id in gone}
     for stranger in state.strangers:
-        if stranger.slots and stranger.id not in lost and not leaving.issuperset(stranger.known_by):
+        if stranger.id in lost or heir_of(state, stranger):
+            continue
+        if stranger.slots and not leaving.issuperset(stranger.known_by):
             raise _missing_owner(state, stranger)
 
 
@@ -286,12 +282,19 @@ def _missing_owner(state: ClusterState, stranger: StrangerState) -> PlanError:
             f"{stranger.port}, and {', '.join(map(str, stranger.known_by[:6]))} still believe that it owns them",
             hint="wait a node timeout, until all have heard of it, then run again",
         )
-    copies = ", ".join(f"{e} ({n.view.keys:,} keys)" for e, n in state.nodes.items() if n.primary_id == stranger.id)
+    copies = ", ".join(f"{n.seat} ({n.view.keys:,} keys)" for n in survivors(state, stranger))
+    how = "TAKEOVER" if _lacks_majority(state) else "FORCE"
     return PlanError(
         "slot-owner-missing",
         f"{len(stranger.slots):,} slots ({stranger.slots}) belong to {stranger.id[:8]} at "
         f"{stranger.address or 'an unknown address'}:{stranger.port}, which is gone and not among our nodes; it has not "
         f"been replaced by its replica {copies}",
-        hint="start that node again with its data and its nodes.conf; if it is lost for good, CLUSTER FAILOVER FORCE on "
-        "the replica makes it the primary (what it had not received is lost); then run again",
+        hint=f"start that node again with its data and its nodes.conf; if it is lost for good, CLUSTER FAILOVER {how} on "
+        "the replica with the newest data makes it the primary (what it had not received is lost); then run again",
     )
+
+
+def _lacks_majority(state: ClusterState) -> bool:
+    """Whether the primaries that answer are too few to elect a replica."""
+    voters = sum(bool(node.slots) for node in state.nodes.values())
+    return 2 * voters <= owner_count(state)

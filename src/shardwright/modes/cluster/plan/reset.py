@@ -25,8 +25,8 @@ from shardwright.model.plan import Hazard, Phase, Reset, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.drained_nodes import leader_in
-from shardwright.modes.cluster.merge_views import merge_views
-from shardwright.modes.cluster.observation import NodeView, Observation, Role
+from shardwright.modes.cluster.merge_views import with_views
+from shardwright.modes.cluster.observation import NodeView, Role
 from shardwright.modes.cluster.plan.form import last_copy
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.plan.refusals import leftover_ids
@@ -75,10 +75,7 @@ def _recopy_hazards(replica: Seat, state: ClusterState) -> Iterator[Hazard]:
 def after_resets(state: ClusterState, emptied: Collection[Seat]) -> ClusterState:
     """The state after these nodes are reset: each is alone and empty, and has a new ID."""
     views = {**state.views, **state.resting}
-    views |= {seat: _fresh(views[seat]) for seat in emptied}
-    spares = {*state.resting, *state.absent}
-    seen = merge_views(Observation(views, {**state.silences, **state.absent}), spares)
-    return replace(seen, outdated=state.outdated, announce=state.announce, refused=state.refused, memory=state.memory)
+    return with_views(state, {seat: _fresh(views[seat]) for seat in emptied})
 
 
 def _fresh(view: NodeView) -> NodeView:

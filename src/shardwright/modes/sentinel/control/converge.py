@@ -17,6 +17,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.consent import require_consent
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
+from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
@@ -147,6 +148,7 @@ def await_contact(phase: str, copying: float, topology: Topology, context: RunCo
     Returns the last state, even if time runs out.
     """
     _wait(phase, lambda state: ("" if state.silences else unlinked(state), copying), topology, context)
+    _wait(phase, lambda state: (still_held(state.staying), RELEASE_LIMIT), topology, context)
     return _wait(phase, lambda state: (incomplete(topology, state), CONTACT_LIMIT), topology, context)[0]
 
 

@@ -61,6 +61,7 @@ class Site:
         paths: the paths of the cluster.
         user: the user that runs the servers; empty if nothing needs root.
         sentinels: all Sentinels of the deployment, as ``address:port``.
+        servers: all its servers, in the same form.
         selinux: whether the host has SELinux.
     """
 
@@ -70,6 +71,7 @@ class Site:
     paths: HostPaths
     user: str
     sentinels: tuple[str, ...] = ()
+    servers: tuple[str, ...] = ()
     selinux: bool = False
 
     @property
@@ -117,7 +119,8 @@ def blueprint(
         SpecError: a value contains a line break (``value-has-newline``), or ``user-needed``.
     """
     endpoints = endpoints_of(spec)
-    site = replace(_site(spec, host, engine), sentinels=_sentinels(endpoints, processes), selinux=selinux)
+    sentinels, servers = (_addresses(program, endpoints, processes) for program in ("sentinel", "server"))
+    site = replace(_site(spec, host, engine), sentinels=sentinels, servers=servers, selinux=selinux)
     kernel = _kernel(spec) if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
@@ -174,12 +177,14 @@ def _site(spec: ClusterSpec, host: str, engine: EngineInstall) -> Site:
     return Site(spec, machine, engine, HostPaths.of(spec), "" if rootless else spec.user)
 
 
-def _sentinels(endpoints: Mapping[Seat, Endpoint], processes: Mapping[Seat, Sequence[Process]]) -> tuple[str, ...]:
+def _addresses(
+    program: str, endpoints: Mapping[Seat, Endpoint], processes: Mapping[Seat, Sequence[Process]]
+) -> tuple[str, ...]:
     return tuple(
         f"{at.host}:{at.port + process.ports[process.ready]}"
         for seat, at in endpoints.items()
         for process in processes[seat]
-        if process.program == "sentinel"
+        if process.program == program
     )
 
 

@@ -69,6 +69,7 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
         "others": [_launched(site, one) for one in running if one.process.name != SERVER and not one.process.sidecar],
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
         "sentinels": " ".join(site.sentinels) if site.spec.sentinel else "",
+        "servers": " ".join(site.servers) if site.spec.sentinel else "",
         "standalone": site.spec.mode is Mode.STANDALONE,
         "primary_name": site.spec.sentinel.primary_name if site.spec.sentinel else "",
     }

@@ -1,0 +1,83 @@
+"""Finds the replicas that outlive a primary, and the one that must take its place. Pure.
+
+A replica that has restarted is never elected, and no replica is without a majority. So if an empty server stands where
+a primary stood, its slots stay down until a plan promotes a replica. That needs no vote: a plan is made only when all
+members answer, so no other one can have taken over unseen.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from shardwright.model.seat import Seat
+from shardwright.model.slots import SlotSet
+from shardwright.modes.cluster.merge_views import with_views
+from shardwright.modes.cluster.observation import NodeView, PeerView, Role
+from shardwright.modes.cluster.state import ClusterState, NodeState, StrangerState
+from shardwright.modes.replication.held_servers import is_held
+
+
+def survivors(state: ClusterState, owner: StrangerState) -> tuple[NodeState, ...]:
+    """The replicas that have a copy of this owner's data. One that has lost its own data has none."""
+    replicas = (node for node in state.nodes.values() if node.primary_id == owner.id)
+    return tuple(node for node in replicas if node.view.keys or not is_held(node.view))
+
+
+def successors(state: ClusterState, stranger: StrangerState) -> tuple[Seat, ...]:
+    """Our nodes that took over slots of this dead owner, while other nodes still list it as the owner."""
+    return tuple(e for e, node in state.nodes.items() if stranger.id in node.knows and node.slots & stranger.slots)
+
+
+def is_displaced(state: ClusterState, stranger: StrangerState) -> bool:
+    """Whether one of our servers answers at the address of this node."""
+    places = {(view.address, view.port) for view in (*state.views.values(), *state.resting.values())}
+    return (stranger.address, stranger.port) in places
+
+
+def heir_of(state: ClusterState, owner: StrangerState) -> NodeState | None:
+    """The replica to promote in place of `owner`. None if the owner may come back, or no copy is known to be the newest."""
+    if not owner.slots or not owner.dead or successors(state, owner):
+        return None
+    # Nodes drop an address when another node answers there.
+    if owner.address and not is_displaced(state, owner):
+        return None
+    replicas = survivors(state, owner)
+    if any(node.view.loading for node in replicas):
+        return None
+    newest = (node for node in replicas if all(_contains(node.view, other.view) for other in replicas))
+    return next(newest, None)
+
+
+def after_promotions(state: ClusterState) -> ClusterState:
+    """The state in which each heir has the slots and the other replicas of its former primary."""
+    heirs = [(owner, heir) for owner in state.strangers if (heir := heir_of(state, owner))]
+    if not heirs:
+        return state
+    views = state.views
+    for owner, heir in heirs:
+        views = {seat: _view_after(view, owner, heir) for seat, view in views.items()}
+    return replace(with_views(state, views), differing=state.differing, unmanaged=state.unmanaged)
+
+
+def _contains(replica: NodeView, other: NodeView) -> bool:
+    """Whether `replica` is known to have every write that `other` has. An append-only file keeps no history."""
+    if replica.history == other.history:
+        return replica.offset >= other.offset
+    never_synced = other.offset <= 1
+    return never_synced and not other.keys
+
+
+def _view_after(view: NodeView, owner: StrangerState, heir: NodeState) -> NodeView:
+    def line_after(peer: PeerView) -> PeerView:
+        if peer.id == heir.id:
+            return replace(peer, role=Role.PRIMARY, primary_id=None, slots=owner.slots)
+        if peer.id == owner.id:
+            return replace(peer, slots=SlotSet())
+        if peer.primary_id == owner.id:
+            return replace(peer, primary_id=heir.id)
+        return peer
+
+    linked = view.primary_link_up or view.id == heir.id
+    return replace(
+        view, myself=line_after(view.myself), peers=tuple(map(line_after, view.peers)), primary_link_up=linked
+    )
