@@ -6,8 +6,10 @@ from collections.abc import Iterator
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
+from shardwright.model.wording import listed
 from shardwright.modes.cluster.domain_losses import owner_count, owners_gone, votes_missing
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.survivors import heir_of
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.silence_remedies import remedy
 
@@ -59,6 +61,10 @@ def _voters(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             f"bring back at least {missing} of them with their data; the nodes elect the others. If they are lost for "
             "good:  shardwright explain growing: When most primaries are gone"
         )
+        if heirs := [heir.seat for owner in gone if (heir := heir_of(state, owner))]:
+            hint = (
+                f"shardwright deploy {ENVIRONMENT}  promotes {listed(heirs)}: new servers have replaced the primaries"
+            )
         yield Finding("majority-lost", Severity.ERROR, topology.name, message, hint)
 
 

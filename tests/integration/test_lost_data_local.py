@@ -1,0 +1,196 @@
+"""Two things break at once on this machine, and a user types the usual command. redis-py counts the keys."""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections.abc import Iterator
+
+import pytest
+import redis
+from tests.integration.test_sentinels_local import Deployment, is_proved
+from tests.kit.environments import CANARY, client
+from tests.kit.local_cluster import Local, claimed
+from tests.kit.ports import block
+from tests.kit.waiting import wait_for
+
+pytestmark = pytest.mark.engine
+
+KEYS = {f"k{n}": str(n) for n in range(1000)}
+STOP = ("stop", ".", "--allow", "stops-servers")
+USERS = """\
+users:
+  copy: {role: replication, password: {env: NEXT_PASSWORD}}"""
+
+
+def at(port: int) -> redis.Redis:
+    return client("127.0.0.1", port)
+
+
+def data_of(made: Local | Deployment, port: int):
+    return made.base / f"data/{made.name}/{port}"
+
+
+def delete_files(made: Local | Deployment, port: int) -> None:
+    shutil.rmtree(data_of(made, port) / "appendonlydir")
+    (data_of(made, port) / "dump.rdb").unlink(missing_ok=True)
+
+
+def reinstall(made: Local | Deployment, port: int) -> None:
+    """Delete all that a new system would not have of a stopped server."""
+    shutil.rmtree(data_of(made, port))
+    for file in (made.base / f"config/{made.name}").glob(f"{port}.*"):
+        file.unlink()
+
+
+def await_disks(ports: list[int]) -> None:
+    """Wait until each replica has all writes, and each server has them in its append-only file."""
+    for port in (port for port in ports if at(port).info()["role"] == "master"):
+        with at(port).client() as primary:
+            primary.function_flush()  # WAITAOF covers only what its own connection has written, and all before that
+            replicas = primary.info()["connected_slaves"]
+            assert primary.waitaof(1, replicas, 4000) == [1, replicas]
+
+
+def power_cut(made: Local | Deployment) -> None:
+    made.end()
+    wait_for(lambda: not any(path.exists() for path in processes_of(made)), "all have ended")
+
+
+def processes_of(made: Local | Deployment):
+    pids = (file.read_text().strip() for file in made.base.glob("run/*/*/server.pid"))
+    return [made.base.joinpath("/proc", pid, "cwd") for pid in pids]
+
+
+class TestCluster:
+    @pytest.fixture
+    def made(self, tmp_path) -> Iterator[Local]:
+        with claimed(tmp_path) as made:
+            assert (done := made.shardwright("deploy", ".")).proved, done
+            self.whole(made).mset_nonatomic(KEYS)
+            await_disks(made.ports)
+            yield made
+
+    def whole(self, made: Local) -> redis.RedisCluster:
+        return redis.RedisCluster("127.0.0.1", made.ports[0], password=CANARY, decode_responses=True)
+
+    def found(self, made: Local) -> dict[str, str]:
+        return dict(zip(KEYS, self.whole(made).mget_nonatomic([*KEYS]), strict=True))
+
+    def shards(self, made: Local) -> list[tuple[int, int]]:
+        """The ports of each primary and its replica."""
+        return sorted((above, port) for port in made.ports if (above := at(port).info().get("master_port")))
+
+    def test_start_after_the_files_of_a_primary_were_deleted(self, made: Local) -> None:
+        (primary, replica), *_ = self.shards(made)
+        assert made.shardwright(*STOP).code == 0
+        delete_files(made, primary)
+        guard = made.base / f"prefix/{made.name}/shardwright-guard"
+        current = guard.read_text()
+        guard.write_text(f"{current}# as an earlier release wrote it\n")
+        refused = made.shardwright("start", ".")
+        assert (refused.code, "[changes-pending]" in refused.err, made.servers()) == (4, True, []), refused
+
+        guard.write_text(current)
+        assert (done := made.shardwright("start", ".")).proved, done
+        assert self.found(made) == KEYS
+        assert (replica, primary) in self.shards(made)
+
+    @pytest.mark.long
+    def test_a_deploy_after_a_power_cut_and_a_reinstalled_primary(self, made: Local) -> None:
+        (primary, replica), *_ = self.shards(made)
+        power_cut(made)
+        reinstall(made, primary)
+        assert (done := made.run()).proved, done
+        assert self.found(made) == KEYS
+        assert (replica, primary) in self.shards(made)
+        assert made.run().changed_nothing
+
+    def test_only_the_shard_without_a_copy_comes_from_the_backup(self, made: Local) -> None:
+        """As with two of three hosts reinstalled: one shard loses both members, and another one its primary."""
+        lost, (primary, replica), _ = self.shards(made)
+        assert made.shardwright("backup", "create", ".", "--to", "sets").code == 0
+        later = dict.fromkeys(KEYS, "later")
+        self.whole(made).mset_nonatomic(later)
+        await_disks(made.ports)
+        expected = later | {key: KEYS[key] for key in at(lost[0]).keys("k*")}
+        held = at(replica).dbsize()
+        power_cut(made)
+        for port in (*lost, primary):
+            reinstall(made, port)
+
+        refused = made.shardwright("deploy", ".")
+        assert (refused.code, "loses-shard" in refused.err) == (4, True), refused
+        assert at(replica).dbsize() == held
+        status = made.shardwright("status", ".")
+        assert (status.code, f"promotes here:{replica}" in status.out) == (1, True), status
+
+        done = made.shardwright("restore", ".", "--from", "sets", "--into", "lost-shards", "--allow", "loses-shard")
+        assert done.proved, done
+        assert self.found(made) == expected
+
+
+class TestSentinels:
+    @pytest.fixture
+    def made(self, tmp_path) -> Iterator[Deployment]:
+        """Its replicas log in as a user who may not change settings."""
+        with block(3) as ports:
+            made = Deployment(tmp_path, ports)
+            made.write(made.spec(USERS))
+            try:
+                assert is_proved(done := made.shardwright("deploy", ".")), done
+                at(made.primary()).mset(KEYS)
+                await_disks(made.ports)
+                yield made
+            finally:
+                made.end()
+
+    def copies(self, made: Deployment) -> list[bool]:
+        return [at(port).mget([*KEYS]) == [*KEYS.values()] for port in made.ports]
+
+    def test_start_after_the_files_of_the_primary_and_a_replica_were_deleted(self, made: Deployment) -> None:
+        primary, (emptied, whole) = made.primary(), made.replicas()
+        assert made.shardwright(*STOP).code == 0
+        delete_files(made, primary)
+        delete_files(made, emptied)
+        assert is_proved(done := made.shardwright("start", ".")), done
+        assert (made.primary(), self.copies(made)) == (whole, [True] * 3)
+        wait_for(lambda: all(at(port).acl_users() == ["copy", "default"] for port in made.ports), "no user is left")
+
+    def test_empty_replicas_are_not_elected_while_the_last_copy_is_down(self, made: Deployment) -> None:
+        primary, replicas = made.primary(), made.replicas()
+        sentinel = at(made.ports[0] + 20_000)
+        for port in (*replicas, primary):
+            made.kill(port)
+        for port in replicas:
+            delete_files(made, port)
+            made.script("service", "start", port)
+        wait_for(lambda: sentinel.sentinel_master("cache")["is_odown"], "the Sentinels miss the primary")
+        time.sleep(12)  # they try again after twice the failover timeout
+        for port in replicas:
+            assert at(port).info()["role"] == "slave"
+            with pytest.raises(redis.ResponseError, match="Link with MASTER is down"):
+                at(port).get("k1")
+
+        assert "no other server has data" in made.script("service", "start", primary)
+        wait_for(lambda: all(at(port).info()["slave_priority"] == 100 for port in replicas), "both are released")
+        assert self.copies(made) == [True] * 3
+
+    @pytest.mark.long
+    def test_a_deploy_after_a_power_cut_and_two_reinstalled_hosts(self, made: Deployment) -> None:
+        """One Sentinel is left, and can't replace the primary that it names."""
+        primary, (reinstalled, whole) = made.primary(), made.replicas()
+        power_cut(made)
+        for port in (primary, reinstalled):
+            reinstall(made, port)
+            reinstall(made, port + 20_000)
+        assert is_proved(done := made.run()), done
+        assert (made.primary(), self.copies(made)) == (whole, [True] * 3)
+
+    @pytest.mark.long
+    def test_servers_that_have_all_lost_their_files_start_again(self, made: Deployment) -> None:
+        assert made.shardwright(*STOP).code == 0
+        for port in made.ports:
+            delete_files(made, port)
+        assert is_proved(done := made.shardwright("start", ".")), done
+        assert made.client.master_for("cache").set("new", "yes")
