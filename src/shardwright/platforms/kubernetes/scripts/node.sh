@@ -70,6 +70,12 @@ install_nfs() {
     said=$("$@" 2>&1) || refuse node-no-nfs "$*: $(printf '%s\n' "$said" | tail -n 2)" "install the NFS client by hand"
 }
 
+give_directory() ( # PATH USER:GROUP: from inside, because the owner of its parent may replace it with a link
+    parent=$(readlink -f "${1%/*}/") && mkdir -p "$1" && cd "$1" || exit 1
+    [ "$(readlink /proc/self/cwd)" = "${parent%/}/${1##*/}" ] || { echo "$1 was replaced by a link"; exit 1; }
+    chown "$2" . && chmod 00770 .
+)
+
 make_directory() { # PATH POD USER:GROUP: for a new volume. Without a POD, any pod may get it, so it must be empty.
     [ -d "${1%/*}/" ] ||
         refuse volume-directory-failed "there is no directory ${1%/*}" "mount its disk, create it, or correct kubernetes.storage"
@@ -77,8 +83,8 @@ make_directory() { # PATH POD USER:GROUP: for a new volume. Without a POD, any p
     if [ -n "$(ls -A "$1" 2>/dev/null)" ]; then
         [ -n "$2" ] || refuse volume-directory-used "$1 has the data of an earlier volume" "move it away, or delete it"
     elif [ "$(stat -c %u:%g:%a "$1" 2>/dev/null)" != "$3:770" ]; then
-        said=$({ mkdir -p "$1" && chown "$3" "$1" && chmod 00770 "$1"; } 2>&1) ||
-            refuse volume-directory-failed "$said" "log in as root, or as a user with sudo"
+        said=$(give_directory "$1" "$3" 2>&1) ||
+            refuse volume-directory-failed "$1: $said" "log in as root, or as a user with sudo"
         row made "$1"
     fi
 }
