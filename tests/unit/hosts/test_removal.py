@@ -40,7 +40,8 @@ def test_only_data_with_the_mark_of_its_server_is_deleted(sh: Path, tmp_path: Pa
         (directory / "dump.rdb").write_text("REDIS")
         mark = f"shardwright trial h1 {directory.name}\nnfs1:/export/h1/{directory.name}\n"
         (directory / ".shardwright-node").write_text(mark)  # on NFS, it also names the export
-    script = "".join(map(script_text, ("services.sh", "remove.sh"))) + '\ndrop_data "shardwright trial h1 7001" "$1"\n'
+    library = "".join(map(script_text, ("other_users.sh", "services.sh", "remove.sh")))
+    script = f'{library}\ndrop_data "shardwright trial h1 7001" "$1"\n'
     runs = [
         subprocess.run([sh / "sh", "-c", script, "sh", directory], capture_output=True, text=True, check=False)
         for directory in (ours, other)

@@ -53,7 +53,16 @@ from shardwright.platforms.hosts.takeover import script as takeover
 from shardwright.rendering import render
 from shardwright.spec.model import ServiceManager
 
-_LIBRARY = ("reason.sh", "services.sh", "selinux.sh", "apply.sh", "versions.sh", "dnf.sh", "packages.sh")
+_LIBRARY = (
+    "other_users.sh",
+    "reason.sh",
+    "services.sh",
+    "selinux.sh",
+    "apply.sh",
+    "versions.sh",
+    "dnf.sh",
+    "packages.sh",
+)
 _STATE = "state"
 _END = "SHARDWRIGHT_END_OF_CONTENT"
 _CODED = re.compile(r"\[(?P<code>[a-z][a-z0-9-]+)\] (?P<seen>.*?)(?:; hint: (?P<hint>.*))?$", re.DOTALL)

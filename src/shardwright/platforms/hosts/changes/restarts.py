@@ -123,7 +123,8 @@ def restart_script(blueprint: Blueprint, state: HostState, found: Sequence[Chang
 def last_line_script(instance: Instance) -> str:
     """A script that prints the last line of the server's log."""
     if instance.log:
-        return f"grep -v -e '^>>>' -e '^$' {shlex.quote(instance.log)} | tail -n 1"
+        library = host_questions.script_text("other_users.sh")
+        return f"{library}\nwith_file {shlex.quote(instance.log)} grep -v -e '^>>>' -e '^$' | tail -n 1"
     return f"{host_questions.script_text('reason.sh')}\nreason {shlex.quote(instance.service)} | tail -n 1"
 
 

@@ -100,8 +100,9 @@ class HostLogs:
             stream = self.connections.stream(self.host, ANSWER_SECONDS)
         except OSError as error:
             raise self._lost(error) from error
+        script = "\n".join((script_text("other_users.sh"), script_text("logs.sh"), command))
         with suppress(OSError):  # then the output says why
-            stream.sendall(upload_input(f"{script_text('logs.sh')}\n{command}", root).encode())
+            stream.sendall(upload_input(script, root).encode())
         return stream
 
     def _output(self, stream: Stream, *, follows: bool) -> Iterator[str]:

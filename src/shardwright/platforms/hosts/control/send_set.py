@@ -44,7 +44,8 @@ def send_set(
         ApplyError: ``backup-not-copied``, with the host's words.
     """
     settings = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
-    script = f'export {settings} SELF={shlex.quote(script_text("receive_set.sh"))}\nexec sh -c "$SELF"'
+    receiver = script_text("other_users.sh") + script_text("receive_set.sh")
+    script = f'export {settings} SELF={shlex.quote(receiver)}\nexec sh -c "$SELF"'
     start = upload_input(f"exec 2>&1\n{script}", connections.root(host))
     try:
         with closing(connections.stream(host, STALL_SECONDS)) as stream:

@@ -1,5 +1,5 @@
-# shellcheck shell=sh disable=SC2034
-# Functions that change a host. `change_script` puts services.sh and selinux.sh before this text, and the calls of the functions after it.
+# shellcheck shell=sh disable=SC2034,SC2154
+# Functions that change a host. `change_script` puts other_users.sh, services.sh and selinux.sh before this text, and the calls after it.
 # Runs in dash and busybox. If a function knows more than the command that failed, it prints to stderr:
 # `[code] what it found; hint: what to do`.
 # All scripts call `sync -d`: without an option, the sync of Rust coreutils ignores its files and waits for all disks.
@@ -59,12 +59,16 @@ folder() { # <path> <owner> <group> <mode>
     exported_folder "$@"
     return
   fi
-  if [ ! -d "$1" ]; then
-    [ ! -e "$1" ] || refuse path-in-the-way "$1 exists, but is not a directory" "move it away"
-    mkdir -p "$1" || return 1
-  fi
-  own "$1" "$2" "$3" && chmod "$4" "$1" && label "$1"
+  [ -d "$1" ] || [ ! -e "$1" ] || refuse path-in-the-way "$1 exists, but is not a directory" "move it away"
+  owned_folder "$@" && label "$1"
 }
+
+owned_folder() ( # <path> <owner> <group> <mode>
+  place=$1
+  make_folder "$1" || exit 1
+  if [ "$own_uid" = 0 ]; then enter_folder "$1" && place=. || exit 1; fi
+  own "$place" "$2" "$3" && chmod "$4" "$place"
+)
 
 nfs_of() { # <path>: what is mounted there, as SERVER:/PATH; fails if it is not NFS
   place=$1
@@ -76,7 +80,8 @@ nfs_of() { # <path>: what is mounted there, as SERVER:/PATH; fails if it is not 
 exported_folder() { # <path> <owner> <group> <mode>
   # shellcheck disable=SC2016  # expanded by the inner shell
   su -s /bin/sh -c 'mkdir -p "$1" && chmod "$2" "$1"' "$2" sh "$1" "$4" 2>/dev/null && return
-  said=$({ mkdir -p "$1" && own "$1" "$2" "$3" && chmod "$4" "$1"; } 2>&1) && return
+  said=$(owned_folder "$@" 2>&1) && return
+  case $said in '['*) printf '%s\n' "$said" >&2 && return 1 ;; esac
   ids=$(id -u "$2"):$(id -g "$2")
   refuse nfs-owner "$2 ($ids) may not write to $device, which has $1, and root may not give it away there: $said" \
     "on the NFS server ${device%%:/*}, as root: chown $ids ${device#*:} && chmod 0755 ${device#*:}; then deploy again"
@@ -109,7 +114,7 @@ kernel() { # <path> <value> <name>
 }
 
 attach() { # <source> <target> <type> <options>
-  [ -d "$2" ] || mkdir -p "$2" || return 1
+  make_folder "$2" && resolve_path "$2" || return 1
   fresh=$(mktemp /etc/.shardwright.XXXXXX) || return 1
   {
     awk -v t="$2" '/^#/ || $2 != t' /etc/fstab 2>/dev/null

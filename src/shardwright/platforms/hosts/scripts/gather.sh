@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # reason.sh and selinux.sh stand before it
+# shellcheck shell=sh disable=SC2154 # other_users.sh, reason.sh, selinux.sh and program.sh stand before it
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
@@ -32,6 +32,18 @@ each() { # <list> <function>: the function is called with every line of the list
 read_first() { # FILE; what an earlier file held is forgotten first: where there is no file, nothing is read
   first=
   IFS= read -r first 2>/dev/null <"$1" || [ -n "$first" ]
+}
+
+read_theirs() { # FILE in a directory that a server can write: like `read_first`
+  first=
+  [ -f "$1" ] && first=$(with_file "$1" first_line 2>/dev/null)
+}
+
+first_line() { { IFS= read -r first || [ -n "$first" ]; } && printf %s "$first"; }
+
+as_field() { # <text that another user has chosen>: sets `field`, which can't pass for further fields or facts
+  field=$1
+  case $1 in *"$tab"* | *"$newline"*) field=$(printf %s "$1" | tr '\t\n' '??') ;; esac
 }
 
 part_base() {
@@ -94,7 +106,7 @@ part_engine() {
     elif command -v apk >/dev/null; then each "$SW_PACKAGES" one_apk; fi
   fi
   if [ -x "$SW_SERVER" ]; then
-    version=$("$SW_SERVER" --version 2>&1)
+    version=$(engine_version 2>&1)
     say engine "${version%%"$newline"*}" "$(readlink -f "$SW_SERVER")"
   elif [ -e "$SW_SERVER" ]; then say engine "it is there and can't be executed: look at its mount (noexec) and mode"; fi
   [ -z "${SW_PROGRAM-}" ] || program_flaws
@@ -107,7 +119,7 @@ one_loader() { # of an instance: the directives that it started with, and module
   pid=$(one_pidfile "$1")
   [ -n "$pid" ] || return 0
   pidfile=${1##*|}
-  if read_first "${pidfile%/*}/directives"; then say directives "${1%%|*}" "$first"; fi
+  if read_theirs "${pidfile%/*}/directives"; then say directives "${1%%|*}" "$first"; fi
   for module in $SW_MODULES; do
     ! grep -qsF " $(readlink -f "$module") (deleted)" "/proc/$pid/maps" || say module-replaced "${1%%|*}" "$module"
   done
@@ -144,16 +156,19 @@ one_instance() { # name|config|data|started|pidfile
   data=${rest%%|*} rest=${rest#*|}
   started=${rest%%|*} pidfile=${rest#*|}
   # An NFS server may deny access to root but allow the servers' user (root_squash).
-  if [ "$SW_USER" ] && [ ! -r "$data" ] && [ "$(id -u)" = 0 ]; then
+  if [ "$SW_USER" ] && [ ! -r "$data" ] && [ "$own_uid" = 0 ]; then
     su -s /bin/sh -c "$SELF" "$SW_USER" gather instance "$1" 2>/dev/null
     return
   fi
   say data "$name" "$(cd "$data" 2>/dev/null && pwd -P)"
   [ ! -d "$data" ] || stat -c "size$tab$name$tab%n$tab%s" -- "$data/dump.rdb" "$data/nodes.conf" "$data/appendonly.aof"
-  if read_first "$data/.shardwright-node"; then say mark "$name" "$first"; fi
-  if ! read_first "$pidfile" || [ ! -d "/proc/$first" ]; then
+  if read_theirs "$data/.shardwright-node"; then say mark "$name" "$first"; fi
+  has_pidfile=
+  if read_theirs "$pidfile"; then has_pidfile=yes; fi
+  pid=$first
+  if [ -z "$has_pidfile" ] || [ ! -d "/proc/$pid" ]; then
     for snapshot in "$data/dump.rdb" "$data"/appendonlydir/*.base.rdb; do
-      [ -s "$snapshot" ] && say written "$name" "$(head -c 99 "$snapshot" | tr -c '[:print:]' ' ')" && break
+      [ -s "$snapshot" ] && say written "$name" "$(with_file "$snapshot" head -c 99 | tr -c ' -~' ' ')" && break
     done
   fi
   for manifest in "$data"/appendonlydir/*.manifest; do
@@ -168,18 +183,23 @@ one_instance() { # name|config|data|started|pidfile
     $1 == "requirepass" && $2 ~ /^restoring-[0-9a-f]+$/ && length($2) == 74 { print "restoring\t" n }
     END { print "named\t" n "\t" named }
     END { if (v != "") print "appendonly\t" n "\t" v; if (plain != "") print "clients\t" n "\t" plain "\t" tls + 0 }' "$config"
-  [ ! -r "$data/started.conf" ] || awk -v n="$name" '/^# mode: standalone$/ { alone = 1 } /^(replicaof|slaveof) / { follows = 1 }
+  # shellcheck disable=SC2016  # for awk
+  with_file "$data/started.conf" awk -v n="$name" '/^# mode: standalone$/ { alone = 1 } /^(replicaof|slaveof) / { follows = 1 }
     /^sentinel monitor / { gsub(/"/, ""); print "saved-primary\t" n "\t" $4 "\t" $5 }
-    END { if (alone && !follows) print "alone\t" n }' "$data/started.conf"
-  [ ! -r "$data/.shardwright-running" ] || while read -r key value; do
-    [ -z "$value" ] || say layout "$name" "$key" "$value"
-  done <"$data/.shardwright-running"
-  if read_first "$pidfile"; then
-    say pidfile "$name" "$first"
+    END { if (alone && !follows) print "alone\t" n }'
+  with_file "$data/.shardwright-running" layout
+  if [ -n "$has_pidfile" ]; then
+    say pidfile "$name" "$pid"
     [ -e "$data/.shardwright-running" ] || say unmarked "$name"
   fi
   first=
-  if [ -n "$started" ] && read_first "$started"; then say started "$name" "$first"; fi
+  if [ -n "$started" ] && read_theirs "$started"; then say started "$name" "$first"; fi
+}
+
+layout() { # of the instance $name, from its mark on stdin
+  while read -r key value; do
+    [ -z "$value" ] || say layout "$name" "$key" "$value"
+  done
 }
 
 part_instance() { one_instance "$instance"; }
@@ -304,23 +324,69 @@ one_holder() { # a process that has one of the ports
   case $1 in socket"$tab"*) printf '%s\n' "${1##*"$tab"}" ;; esac
 }
 
+process_owner() { # of $pid: sets `uid`, `gid` and `groups`. The real IDs: a user's setuid program is not a process of root.
+  uid='' gid='' groups=''
+  while read -r key value; do
+    case $key in
+      Uid:) uid=${value%%"$tab"*} ;;
+      Gid:) gid=${value%%"$tab"*} ;;
+      Groups:) for group in $value; do groups=${groups:+$groups,}$group; done && break ;;
+    esac
+  done 2>/dev/null <"/proc/$pid/status"
+  [ -n "$uid" ] && [ -n "$gid" ]
+}
+
+is_contained() { [ "$(readlink "/proc/$pid/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; }
+
+as_process() { # <command>...: as the owner of $pid, with limits on time and output
+  # The second limit is for children that keep the pipe open.
+  as_ids "$uid" "$gid" "$groups" timeout -s KILL 4 "$@" | timeout 5 head -c 4096
+}
+
+# The running program is on stdin, because its file may have been replaced, and its owner may not be able to reach it.
+process_version() {
+  if [ "$own_uid" = 0 ] && [ "$uid" = 0 ]; then
+    # Root of a container is not our root, and the file's owner may have changed the program.
+    owner=$(stat -L -c '%u %g' /proc/self/fd/0) || return 1
+    uid=${owner% *} gid=${owner#* } groups=
+    if [ "$uid" = 0 ] && is_contained; then uid=65534 gid=65534; fi
+  fi
+  cd / || return 1
+  if [ "$uid" = "$own_uid" ]; then /proc/self/fd/0 --version; else as_process /proc/self/fd/0 --version; fi
+}
+
+process_mark() { # of the directory in which $pid works
+  if [ "$uid" = "$own_uid" ]; then
+    with_file "$directory/.shardwright-node" first_line
+  else
+    cd "/proc/$pid/cwd" && as_process head -n 1 .shardwright-node </dev/null
+  fi
+}
+
 one_process() {
   pid=$1
   case $listed in *" $pid "*) return 0 ;; esac
   listed="$listed $pid "
-  read_first "/proc/$pid/comm" || return 0
-  program=$(readlink "/proc/$pid/exe")
-  version=
+  read_first "/proc/$pid/comm" && process_owner || return 0
+  program=$(readlink "/proc/$pid/exe") directory=$(readlink "/proc/$pid/cwd")
+  version='' mark=''
   case ${program##*/} in redis-server* | redis-sentinel* | redis-check-rdb* | valkey-server* | valkey-sentinel* | valkey-check-rdb*)
-    # The version of the running program: the file may have been replaced since.
     # shellcheck disable=SC3013  # dash and busybox know -ef
-    [ "/proc/$pid/exe" -ef "$asked" ] || told=$("/proc/$pid/exe" --version 2>/dev/null)
-    asked=/proc/$pid/exe version=${told%%"$newline"*} ;;
+    if [ -n "${installed-}" ] && [ "/proc/$pid/exe" -ef "$SW_SERVER" ]; then
+      version=$installed
+    else
+      version=$(process_version 2>/dev/null <"/proc/$pid/exe")
+      version=${version%%"$newline"*}
+    fi ;;
   esac
-  name=$first
-  read_first "/proc/$pid/cwd/.shardwright-node" || first=
-  say process "$pid" "$name" "$(readlink "/proc/$pid/cwd")" "$program" "$version" "$first"
-  [ -n "$first" ] || [ -z "$version" ] || origin
+  [ ! -f "/proc/$pid/cwd/.shardwright-node" ] || mark=$(process_mark 2>/dev/null)
+  set --
+  for text in "$first" "$directory" "$program" "$version" "$mark"; do
+    as_field "$text"
+    set -- "$@" "$field"
+  done
+  say process "$pid" "$@"
+  [ -n "$mark" ] || [ -z "$version" ] || origin
   [ -z "$version" ] || cgroup_limits "/proc/$pid/cgroup" /sys/fs/cgroup
 }
 
@@ -362,9 +428,10 @@ origin() { # of the server $pid, which no deploy has started: its service, its p
     done
   fi
   place=host
-  [ "$(readlink "/proc/$pid/ns/pid")" = "$(readlink /proc/self/ns/pid)" ] || place=container
+  ! is_contained || place=container
   read_first "/proc/$parent/comm"
-  say origin "$pid" "$unit" "$parent" "$first" "$others" "$place" "$(printf %s "$shown" | tr '\n' '\t')"
+  as_field "$first"
+  say origin "$pid" "$unit" "$parent" "$field" "$others" "$place" "$(printf %s "$shown" | tr '\n' '\t')"
 }
 
 one_data() { # of an instance: its data directory without links
@@ -389,12 +456,11 @@ inside() { # processes that work in a data directory, whoever started them; but 
 
 part_processes() {
   pids=$(each "$SW_INSTANCES" one_pidfile; printf '%s\n' "$SW_SEEN_PIDS"; inside)
-  asked=${installed:+$SW_SERVER} told=${installed-} listed=
+  listed=
   each "$pids" one_process
 }
 one_pidfile() {
-  first=
-  if read_first "${1##*|}"; then
+  if read_theirs "${1##*|}"; then
     case $first in *[!0-9]* | '') ;; *) printf '%s\n' "$first" ;; esac
   fi
 }

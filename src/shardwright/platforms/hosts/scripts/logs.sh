@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Prints logs, and writes nothing. Runs in dash and busybox. Each line of the output is one of:
+# Prints logs, and writes nothing. Runs in dash and busybox, after other_users.sh. Each line of the output is one of:
 #
 #   {...}                             an entry of the journal
 #   file PORT INODE SIZE MTIME ZONE   the lines that follow end at byte SIZE of this file; ZONE is like +0100
@@ -30,7 +30,7 @@ last_lines() { # <zone> <directory> <lines, or nothing for all> <since, in secon
   echo files
   for port in "$@"; do
     log=$directory/$port.log left=$most
-    if { [ -e "$log" ] && [ ! -r "$log" ]; } || { [ -d "$directory" ] && [ ! -x "$directory" ]; }; then
+    if { [ -f "$log" ] && ! with_file "$log" true 2>/dev/null; } || { [ -d "$directory" ] && [ ! -x "$directory" ]; }; then
       echo "unreadable $port"
       continue
     fi
@@ -50,8 +50,8 @@ last_lines() { # <zone> <directory> <lines, or nothing for all> <since, in secon
 
 content() { # <file> <size>
   case $1 in
-    *.gz) gzip -dc "$1" ;;
-    *) head -c "$2" "$1" ;;
+    *.gz) with_file "$1" gzip -dc ;;
+    *) with_file "$1" head -c "$2" ;;
   esac
 }
 
@@ -104,6 +104,6 @@ rest() { # <file> <its inode, size and time>: prints what follows `offset`, and 
   [ "$size" -ge "$offset" ] || offset=0 # truncated
   [ "$size" -gt "$offset" ] || return 0
   echo "file $port $2 $(zone "$manager")"
-  tail -c "+$((offset + 1))" "$1" 2>/dev/null | head -c "$((size - offset))" | quoted
+  with_file "$1" tail -c "+$((offset + 1))" 2>/dev/null | head -c "$((size - offset))" | quoted
   offset=$size
 }

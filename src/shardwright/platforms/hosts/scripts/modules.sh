@@ -9,7 +9,9 @@ try_modules() { # <user> <script> <lines for the section Service of a unit; empt
     if [ -n "$3" ]; then try_in_unit "$3"; else as_user sh "$place/try" "$place/work" >"$place/said" 2>&1; fi
   failed=$?
   said=$(cat "$place/said" 2>/dev/null)
-  rm -rf "$place"
+  in_folder "$place/work" clear_folder
+  rm -f "$place/try" "$place/said"
+  rmdir "$place/work" "$place"
   [ "$failed" = 0 ] || refuse module-unloadable "a trial server says: ${said:-nothing}" "$4"
 }
 

@@ -6,9 +6,13 @@ as() { # <user> <command>...
   (user=$1 switch_by='' && shift && as_user "$@")
 }
 
+write_file() { # <user> <file>, from stdin: as a new file, because the old server's user may be root
+  as "$1" sh -c 'umask 077; set -C; rm -f "$1" && cat >"$1" && sync -d "$1"' sh "$2"
+}
+
 copy_file() { # <user> <file> <user> <copy>
   size=$(as "$1" stat -L -c %s "$2") || return 1
-  as "$1" cat "$2" | as "$3" sh -c 'umask 077; cat >"$1.new" && sync -d "$1.new"' sh "$4" || return 1
+  as "$1" cat "$2" | write_file "$3" "$4.new" || return 1
   [ "$(as "$3" stat -c %s "$4.new")" = "$size" ] && as "$3" mv -f "$4.new" "$4"
 }
 
@@ -25,7 +29,7 @@ copy_aof() { # <user> <directory> <name> <user> <directory> <name>: the manifest
       if (index($2, ENVIRON["from"]) == 1) $2 = substr($2, length(ENVIRON["from"]) + 1)
       $2 = ENVIRON["to"] $2
       print
-    }' | as "$4" sh -c 'umask 077; cat >"$1" && [ -s "$1" ] && sync -d "$1"' sh "$5/$6.manifest"
+    }' | write_file "$4" "$5/$6.manifest" && as "$4" test -s "$5/$6.manifest"
 }
 
 in_old_dir() { # <name or path>

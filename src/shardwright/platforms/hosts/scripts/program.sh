@@ -1,11 +1,18 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154 # other_users.sh stands before it
 # Inspects the server that `engine.program` names. Stands before gather.sh, and uses its `say`.
 
 as_servers() { # <command>...: as the servers' user. Before the first deploy has made it, it has the rights of nobody.
   account=$SW_USER
   id "$account" >/dev/null 2>&1 || account=nobody
-  # shellcheck disable=SC2016  # expanded by the inner shell
-  su -s /bin/sh -c '"$@"' -- "$account" sh "$@"
+  as_account "$account" "$@"
+}
+
+engine_version() { # Root runs the program only if the servers run as root, or if no other user can replace it.
+  if [ -n "$SW_USER" ] && [ "$own_uid" = 0 ] && ! is_roots "$SW_SERVER"; then
+    as_servers "$SW_SERVER" --version
+  else
+    "$SW_SERVER" --version
+  fi
 }
 
 program_flaws() { # one line for each reason why servers could not run it
@@ -17,7 +24,7 @@ program_flaws() { # one line for each reason why servers could not run it
     say program-flaw not-executable "$(stat -L -c 'mode %a, owner %U:%G' "$SW_SERVER")"
     return 0
   fi
-  if [ -n "$SW_USER" ] && [ "$(id -u)" = 0 ] && ! said=$(as_servers "$SW_SERVER" --version 2>&1); then
+  if [ -n "$SW_USER" ] && [ "$own_uid" = 0 ] && ! said=$(as_servers "$SW_SERVER" --version 2>&1); then
     say program-flaw denied "$(printf '%s\n' "$said" | tail -n 1)"
   fi
   [ "$(head -c 2 "$SW_SERVER")" != '#!' ] || say program-flaw script

@@ -5,17 +5,17 @@
 # SW_CLUSTER, SW_NAME: the names of the cluster and the set. SW_SUMS: for sha256sum -c. SW_KIB: the set's size.
 # SW_DIRECTORY: the directory for backups. SW_MOUNT: its mount point, or empty. SW_KEEP: how many sets stay, or empty.
 # SW_SPARED: names of older sets that stay, too, with / between them.
-# SW_PROGRAM: restic or rclone. SW_COMMANDS: its command lines, for the directory with the set. SELF: this script.
+# SW_PROGRAM: restic or rclone. SW_COMMANDS: its command lines, for the directory with the set. SELF: other_users.sh and this script.
 
 fail() {
   echo "$1"
   exit 1
 }
 
-receive() { # DIRECTORY KIB: the free space that it needs
+receive() { # DIRECTORY KIB [NAME]: the free space that it needs, and what messages call it
   find "$1" -maxdepth 1 -name '.shardwright-copy.*' -user "$(id -u)" -mtime +0 -exec rm -rf {} + # left by a crash
   free=$(df -Pk "$1" | awk 'NR == 2 { print $4 }')
-  [ "$free" -ge "$2" ] || fail "$1 has $free KiB free, wanted $2 KiB; delete old backups or other files there"
+  [ "$free" -ge "$2" ] || fail "${3:-$1} has $free KiB free, wanted $2 KiB; delete old backups or other files there"
   work=$(mktemp -d "$1/.shardwright-copy.XXXXXX")
   trap 'rm -rf "$work"' EXIT
   trap 'exit 1' HUP INT TERM PIPE
@@ -31,7 +31,7 @@ is_whole() { # SET: it has a manifest, and each snapshot that this names
 }
 
 delete_set() { # SET: only the files of a backup, the manifest first. Other files stay, and with them the folder.
-  (cd "$1" && rm -f manifest.json && rm -f manifest.json.sig ./*.rdb ./*.rdb.age users.acl users.acl.age cluster.yml cluster.yml.age) &&
+  (enter_folder "$1" && rm -f manifest.json && rm -f manifest.json.sig ./*.rdb ./*.rdb.age users.acl users.acl.age cluster.yml cluster.yml.age) &&
     { rmdir "$1" 2>/dev/null || true; }
 }
 
@@ -52,8 +52,8 @@ into_directory() { # as its owner: on NFS, root may be nobody
   [ -z "$SW_MOUNT" ] || mountpoint -q "$SW_MOUNT" || fail "$SW_MOUNT is not mounted, or its mount is stale"
   owner=$(stat -Lc %U "$SW_DIRECTORY")
   if [ "$(id -u)" = 0 ] && [ "$owner" != root ]; then exec su -s /bin/sh -c "$SELF" "$owner"; fi
-  cd "$SW_DIRECTORY"
-  receive "$SW_DIRECTORY" $((SW_KIB + SW_KIB / 10))
+  enter_folder "$SW_DIRECTORY" || exit 1
+  receive . $((SW_KIB + SW_KIB / 10)) "$SW_DIRECTORY"
   sync -d "$set"/* "$set"
   mv -T "$set" "$SW_NAME"
   sync -d .

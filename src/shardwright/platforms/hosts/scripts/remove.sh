@@ -1,6 +1,6 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154
 # Functions that remove a deployment from a host. `change_script` puts this text after apply.sh.
-# They remove only what they are given. They follow no symbolic links, and stay in one file system.
+# They remove only what they are given. They follow no link that another user may have made, and stay in one file system.
 
 stop_systemd() { # <unit>...
   systemctl -q disable "$@" 2>/dev/null
@@ -22,10 +22,17 @@ stop_direct() { # <control> <port>...
   "$control" stop "$@"
 }
 
-drop_files() { rm -f -- "$@"; }
+drop_files() { # <path>...
+  [ "$own_uid" = 0 ] || { rm -f -- "$@"; return; }
+  code=0
+  for path in "$@"; do
+    if [ -e "$path" ] || [ -L "$path" ]; then in_folder "${path%/*}/" rm -f -- "${path##*/}" || code=1; fi
+  done
+  return "$code"
+}
 
 drop_sidecar() { # <its files, without the extension> <its run directory> [its log]
-  rm -f -- "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 "$2"/haproxy.cfg "$2"/named.sock ${3+"$3" "$3".*}
+  drop_files "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 "$2"/haproxy.cfg "$2"/named.sock ${3+"$3" "$3".*}
   rmdir -- "$2" 2>/dev/null || return 0
 }
 
@@ -34,7 +41,7 @@ drop_cas() { rm -f -- "${1%/*}"/ca-????????.crt; } # <a file beside them>
 drop_certificates() { drop_cas "$1" && rm -f -- "${1%/*}/ca.crt" "$1"; } # <the host's>: last, as it tells that others are left
 
 drop_units() {
-  rm -f -- "$@"
+  drop_files "$@"
   # The deploy made this directory if needrestart is not installed. Remove it only if it is empty.
   [ -e /etc/needrestart/needrestart.conf ] || rmdir /etc/needrestart/conf.d /etc/needrestart 2>/dev/null
   if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
@@ -55,21 +62,27 @@ drop_folders() { # <directory>...: innermost first; one that still has something
 
 drop_data() { # <mark> <directory>: only a directory that the guard marked as this node's
   [ -d "$2" ] || return 0
-  if [ ! -e "$2/.shardwright-node" ]; then
+  if ! as_owner "$2" test -e "$2/.shardwright-node"; then
     as_owner "$2" rmdir -- "$2" 2>/dev/null && return 0
     refuse data-unmarked "$2 has no mark of this cluster, so it was left" "look at what it is; if it is yours: rm -r $2"
   fi
-  found=$(as_owner "$2" head -n 1 "$2/.shardwright-node") # on NFS, a second line names the export
+  # On NFS, a second line names the export.
+  found=$(with_file "$2/.shardwright-node" head -n 1) || { [ ! -r "$2" ] && found=$(as_owner "$2" head -n 1 "$2/.shardwright-node"); } ||
+    return 1
   [ "$found" = "$1" ] || refuse data-of-another "$2 is marked '$found', wanted '$1', so it was left" "look at what it is"
   # Remove the mark last, so that the next run can continue an interrupted removal.
-  as_owner "$2" find "$2" -xdev -mindepth 1 ! -name .shardwright-node ! -type d -exec rm -f -- {} + || return 1
-  as_owner "$2" find "$2" -xdev -mindepth 1 -depth -type d -exec rmdir -- {} + || return 1
-  as_owner "$2" rm -f -- "$2/.shardwright-node"
+  if [ -r "$2" ]; then
+    in_folder "$2" clear_folder .shardwright-node && drop_files "$2/.shardwright-node" || return 1
+  else
+    as_owner "$2" find "$2" -xdev -mindepth 1 ! -name .shardwright-node ! -type d -exec rm -f -- {} + || return 1
+    as_owner "$2" find "$2" -xdev -mindepth 1 -depth -type d -exec rmdir -- {} + || return 1
+    as_owner "$2" rm -f -- "$2/.shardwright-node"
+  fi
   as_owner "$2" rmdir -- "$2" 2>/dev/null || return 0
 }
 
 drop_logs() { # <log>...: with those that were rotated away
-  for log in "$@"; do rm -f -- "$log" "$log".*; done
+  for log in "$@"; do drop_files "$log" "$log".* || return 1; done
 }
 
 drop_bundle() { # <current> <prefix>: the link, and the version it names if no other cluster uses it

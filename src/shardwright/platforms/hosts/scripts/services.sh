@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Starts and restarts servers with the host's service manager, and finds out why a server did not start. Runs in dash and busybox.
-# A function that fails prints to stderr: `[code] what it found; hint: what to do`.
+# It needs other_users.sh. A function that fails prints to stderr: `[code] what it found; hint: what to do`.
 
 refuse() { # <code> <what was seen> <remedy>
   printf '[%s] %s; hint: %s\n' "$1" "$2" "$3" >&2
@@ -117,10 +117,11 @@ start_direct() { # <control> <log with %> <data directory with %> <port>...
   for port in "$@"; do
     "$control" status "$port" >/dev/null 2>&1 && continue
     log=${logs%%%*}$port${logs#*%}
-    tail -c 999999 "$log" 2>/dev/null | damaged "${data%%%*}$port${data#*%}" || return 1
-    tail -n 400 "$log" 2>/dev/null | mistyped "${data%%%*}$port${data#*%}" || return 1
-    last=$(tail -n 400 "$log" 2>/dev/null | grep -e 'ASSERTION FAILED' -e '==> .* is not true' -e 'crashed by signal' | tail -n 2)
-    last=$(printf %s "${last:-$(grep -v '^>>>' "$log" 2>/dev/null | tail -n 2)}" | tr '\n' ' ')
+    with_file "$log" tail -c 999999 2>/dev/null | damaged "${data%%%*}$port${data#*%}" || return 1
+    with_file "$log" tail -n 400 2>/dev/null | mistyped "${data%%%*}$port${data#*%}" || return 1
+    last=$(with_file "$log" tail -n 400 2>/dev/null |
+      grep -e 'ASSERTION FAILED' -e '==> .* is not true' -e 'crashed by signal' | tail -n 2)
+    last=$(printf %s "${last:-$(with_file "$log" grep -v '^>>>' 2>/dev/null | tail -n 2)}" | tr '\n' ' ')
     refuse start-failed "the server on port $port ended at once: ${last:-$said}" "look at the end of $log"
   done
   printf '%s\n' "$said" >&2

@@ -53,6 +53,9 @@ check_old() { # sets old_user and old_enabled
   is_old_running || refuse takeover-failed "pid $old_pid has ended since the host was checked" "start the old server; deploy again"
   [ -x "$guard" ] && [ -f "$base.conf" ] || left_running "the host lacks our files" "run a whole deploy"
   old_user=$(stat -c %U "/proc/$old_pid") old_enabled=
+  # A process that has started a setuid program would lend that program's rights to the paths that it has named.
+  program=$(readlink "/proc/$old_pid/exe")
+  case ${program##*/} in redis-* | valkey-*) ;; *) left_running "pid $old_pid runs another program by now" "deploy again" ;; esac
   case $old_user in UNKNOWN | *[!A-Za-z0-9._-]*) left_running "its user has no usable name" "run it as a user of /etc/passwd" ;; esac
   [ -z "$old_unit" ] || old_enabled=$(systemctl show -p UnitFileState --value "$old_unit")
   [ "$old_enabled" != generated ] || old_enabled=enabled
@@ -102,7 +105,7 @@ clear_new() {
   as "$new_user" sh -c 'cd "$1" && rm -rf dump.rdb* appendonlydir nodes.conf* started.conf* .shardwright-running' sh "$new_dir"
 }
 
-write_new() { as "$new_user" sh -c 'umask 077; cat >"$1" && sync -d "$1"' sh "$new_dir/$1"; }
+write_new() { write_file "$new_user" "$new_dir/$1"; }
 
 copy_old() {
   guarded "$guard" adopt "$port" && clear_new || return 1

@@ -51,6 +51,8 @@ def _other_engine(place: str, blueprint: Blueprint, state: HostState) -> PlanErr
     try:
         product, version = identify_binary(state.engine)
     except (ObservationError, SpecError):
+        if "denied" in dict(state.program_flaws) and state.engine.endswith("Permission denied"):
+            return None  # it was asked as the servers' user: `_out_of_reach` says that
         text = f"{place} --version printed: {state.engine or 'nothing'}; wanted the version of {engine.product}"
         hint = f"use a server that is built for this host; to see which libraries it lacks: ldd {engine.server}"
         return PlanError("engine-program-unusable", text, hint=hint)

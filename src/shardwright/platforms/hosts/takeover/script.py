@@ -60,7 +60,7 @@ def call(blueprint: Blueprint, instance: Instance, old_facts: str) -> tuple[str,
 
 
 def _shared() -> str:
-    return f"{render('sh/as_user.sh.j2', {})}\n{script_text('old_server.sh')}"
+    return "\n".join((script_text("other_users.sh"), render("sh/as_user.sh.j2", {}), script_text("old_server.sh")))
 
 
 def _our_side(blueprint: Blueprint, instance: Instance) -> str:

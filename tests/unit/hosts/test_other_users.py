@@ -1,0 +1,337 @@
+"""Scripts that run as root follow no link of another user, and run no program of theirs as root.
+
+`nobody` is the other user. Their links lead to files of root in the test's own directory.
+"""
+
+from __future__ import annotations
+
+import base64
+import os
+import pwd
+import shlex
+import shutil
+import socket
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+from tests.unit.hosts.test_change_script import carried_out, change, sh
+from tests.unit.hosts.test_host_look import blueprint as small_blueprint
+
+from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, ProgramSource
+from shardwright.platforms.hosts.changes.actions import Remove
+from shardwright.platforms.hosts.changes.restarts import last_line_script
+from shardwright.platforms.hosts.control.send_set import archive
+from shardwright.platforms.hosts.state.host_questions import look_script, script_text
+from shardwright.platforms.hosts.state.model import ProcessState
+from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.takeover import script as takeover
+
+__all__ = ["sh"]
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: gives files and processes to another user")
+
+NOBODY = pwd.getpwnam("nobody")
+UID, GID = NOBODY.pw_uid, NOBODY.pw_gid
+PRIVATE = "only root may read this\n"
+CONFIG = "port 6379\n"
+ROLE = "\nreplicaof 127.0.0.1 23091\n"
+SERVER = r"""
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+int main(int count, char **words) {
+    gid_t groups[99];
+    int roots = 0;
+    if (count < 2) return getchar();
+    for (int n = getgroups(99, groups); n > 0; n--) roots += groups[n - 1] == 0;
+    printf("uid=%d gid=%d root_groups=%d variable=%d\n", geteuid(), getegid(), roots, getenv("OF_ROOT") != NULL);
+    return 0;
+}
+"""
+"""A stand-in that waits for its input to end. Its version says who has asked for it."""
+
+
+@dataclass
+class Host:
+    """A directory that all users can enter, with a directory of `nobody` and a private file of root."""
+
+    base: Path
+    programs: Path
+
+    def __post_init__(self) -> None:
+        self.theirs, self.private = self.base / "theirs", self.base / "private"
+        self.theirs.mkdir()
+        give(self.theirs)
+        self.private.write_text(PRIVATE)
+        self.private.chmod(0o600)
+
+    def run(self, script: str, stdin: bytes = b"") -> tuple[int, str]:
+        """The exit code and all output of a script of root."""
+        (self.base / "script").write_text(script)
+        done = subprocess.run(
+            [self.programs / "sh", self.base / "script"],
+            input=stdin,
+            env={"PATH": f"{self.programs}:/usr/sbin:/usr/bin:/sbin:/bin", "OF_ROOT": "yes"},
+            extra_groups=[0],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            check=False,
+            timeout=120,
+        )
+        return done.returncode, done.stdout.decode()
+
+    def blueprint(self, port: int = 23090) -> Blueprint:
+        """One server whose data, run and log directory is `theirs`."""
+        small = small_blueprint(self.base, port)
+        names = {"data": "", "pidfile": "pid", "started": "started", "log": f"{port}.log"}
+        instance = replace(small.instances[0], **{field: str(self.theirs / name) for field, name in names.items()})
+        return replace(small, instances=(instance,))
+
+
+@pytest.fixture
+def host(sh: Path) -> Iterator[Host]:
+    with tempfile.TemporaryDirectory(prefix="shardwright-users-") as name:
+        base = Path(name).resolve()
+        base.chmod(0o755)
+        yield Host(base, shutil.copytree(sh, base / "bin", symlinks=True))
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if not shutil.which("cc"):
+        pytest.skip("no cc here: Debian package gcc")
+    program = tmp_path_factory.mktemp("stand-in") / "redis-server"
+    subprocess.run(["cc", "-x", "c", "-o", program, "-"], input=SERVER, text=True, check=True)
+    return program
+
+
+def give(path: Path) -> Path:
+    os.chown(path, UID, GID, follow_symlinks=False)
+    return path
+
+
+def their_link(link: Path, target: Path) -> Path:
+    link.symlink_to(target)
+    return give(link)
+
+
+def look(blueprint: Blueprint, parts: str) -> str:
+    return look_script([blueprint]).replace("gather main", f"gather together {parts}")
+
+
+def with_library(name: str) -> str:
+    return script_text("other_users.sh") + script_text(name)
+
+
+# --- programs ----------------------------------------------------------------------------------------------------------
+
+
+@contextmanager
+def holding_a_port(program: str, directory: Path, uid: int, gid: int) -> Iterator[tuple[int, int]]:
+    """The process ID and the port."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        ids = {"user": uid, "group": gid, "extra_groups": []}
+        process = subprocess.Popen([program], stdin=subprocess.PIPE, cwd=directory, pass_fds=[listener.fileno()], **ids)
+    with process:
+        yield process.pid, port
+
+
+def inspect(host: Host, server: Path, uid: int = UID, gid: int = GID, directory: Path | None = None) -> ProcessState:
+    program = shutil.copy(server, host.theirs)
+    give(Path(program))
+    with holding_a_port(program, directory or host.theirs, uid, gid) as (pid, port):
+        _, output = host.run(look(small_blueprint(host.base, port), "listeners processes"))
+    state = parse(output.splitlines())
+    assert state.drill == ""
+    return state.process(pid)
+
+
+@pytest.mark.parametrize("uid", [UID, 0], ids=["their process", "a process of root"])
+def test_the_program_of_another_user_runs_as_that_user(host: Host, server: Path, uid: int) -> None:
+    (host.theirs / ".shardwright-node").write_text("shardwright other h1 7000\n")
+    process = inspect(host, server, uid)
+    assert process.version == f"uid={UID} gid={GID} root_groups=0 variable=0"
+    assert process.mark == "shardwright other h1 7000"
+
+
+def test_a_program_does_not_run_if_root_cannot_become_its_user(host: Host, server: Path) -> None:
+    (host.programs / "setpriv").unlink(missing_ok=True)
+    (host.programs / "setpriv").symlink_to(shutil.which("false"))
+    assert inspect(host, server, 54321, 54321).version == ""
+    assert inspect(host, server).version.startswith(f"uid={UID} gid={GID} ")
+
+
+@pytest.mark.parametrize("uid", [UID, 0], ids=["their process", "a process of root"])
+def test_the_mark_of_a_process_is_not_a_file_of_root(host: Host, server: Path, uid: int) -> None:
+    their_link(host.theirs / ".shardwright-node", host.private)
+    assert inspect(host, server, uid).mark == ""
+
+
+def test_the_name_of_a_directory_adds_no_fact(host: Host, server: Path) -> None:
+    directory = host.theirs / "a\ndrill\tb"
+    directory.mkdir()
+    assert inspect(host, server, directory=directory).directory == f"{host.theirs}/a?drill?b"
+
+
+def test_an_engine_program_that_another_user_can_replace_does_not_run_as_root(host: Host, server: Path) -> None:
+    small = host.blueprint()
+    engine = replace(small.engine, source=ProgramSource(), server=shutil.copy(server, host.theirs))
+    script = look(replace(small, engine=engine), "engine").replace("SW_USER=''", "SW_USER=nobody")
+    assert parse(host.run(script)[1].splitlines()).engine == f"uid={UID} gid={GID} root_groups=0 variable=0"
+
+
+# --- reading -----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("owner", ["root", "nobody"])
+def test_an_inspection_follows_links_of_a_user_only_to_their_own_files(host: Host, owner: str) -> None:
+    shutil.chown(host.private, owner)
+    for name in (".shardwright-node", ".shardwright-running", "dump.rdb", "pid", "started"):
+        their_link(host.theirs / name, host.private)
+    _, output = host.run(look(host.blueprint(), "instances"))
+    facts = {line.split()[0] for line in output.splitlines() if "may read this" in line}
+    assert facts == (set() if owner == "root" else {"mark", "layout", "written", "pidfile", "started"})
+
+
+@pytest.mark.parametrize("reader", ["logs", "follow", "last line", "failed start"])
+def test_a_log_is_not_a_file_of_root(host: Host, reader: str) -> None:
+    log = host.theirs / "23090.log"
+    scripts = {
+        "logs": f"{with_library('logs.sh')}\nlast_lines +0000 {host.theirs} 10 0 23090",
+        "follow": f"{with_library('logs.sh')}\nsleep() {{ exit; }}; new_lines direct {host.theirs} 23090:0:0",
+        "last line": last_line_script(host.blueprint().instances[0]),
+        "failed start": f"{with_library('services.sh')}\nstart_direct false {host.theirs}/%.log /% 23090",
+    }
+    log.write_text("a line of the server\n")
+    assert "a line of the server" in host.run(scripts[reader])[1]
+    log.unlink()
+    their_link(log, host.private)
+    assert PRIVATE.strip() not in host.run(scripts[reader])[1]
+
+
+def test_a_file_that_becomes_a_link_after_the_check_is_not_read(host: Host) -> None:
+    log = host.theirs / "log"
+    log.touch()
+    swap = f'resolve_path() {{ resolved=$1 && ln -sf {host.private} "$1"; }}'
+    assert host.run(f"{script_text('other_users.sh')}\n{swap}\nwith_file {log} cat") == (1, "")
+
+
+def test_a_hard_link_to_a_file_of_root_is_not_read_where_all_users_can_make_one(host: Host) -> None:
+    (host.base / "setting").write_text("0\n")
+    library = script_text("other_users.sh").replace("/proc/sys/fs/protected_hardlinks", f"{host.base}/setting")
+    (host.theirs / "linked").hardlink_to(host.private)
+    (host.theirs / "plain").write_text("plain")
+    assert host.run(f"{library}\ncd {host.theirs}; with_file linked cat; with_file plain cat") == (0, "plain")
+
+
+# --- writing and deleting ----------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("below", ["", "/7000"])
+def test_no_directory_is_made_or_given_away_through_their_link(host: Host, blueprint: Blueprint, below: str) -> None:
+    roots = host.base / "roots"
+    roots.mkdir(0o700)
+    link = their_link(host.theirs / "data", roots)
+    wanted = [change(Directory(f"{link}{below}", "nobody", "", "0750"))]
+    failure = carried_out(host.programs, wanted, blueprint).failure
+    assert (roots.stat().st_uid, roots.stat().st_mode & 0o777, [*roots.iterdir()]) == (0, 0o700, [])
+    assert failure.code == "path-in-the-way"
+
+    subprocess.run(shlex.split(failure.hint.rpartition(": ")[2]), check=True)
+    assert carried_out(host.programs, wanted, blueprint).failure is None
+    assert Path(f"{roots}{below}").stat().st_uid == UID
+
+
+def test_a_link_that_only_root_can_replace_is_followed(host: Host, blueprint: Blueprint) -> None:
+    (host.base / "disk").mkdir()
+    link = their_link(host.base / "data", Path("bin/../disk"))
+    wanted = [change(Directory(f"{link}/cache/7000", "nobody", "", "0700"))]
+    assert carried_out(host.programs, wanted, blueprint).failure is None
+    assert (host.base / "disk/cache/7000").stat().st_uid == UID
+
+
+def test_a_removal_deletes_nothing_through_their_links(host: Host, blueprint: Blueprint) -> None:
+    roots, data = host.base / "roots", host.theirs / "7000"
+    for directory in (roots, data, data / "appendonlydir", data / ".copy of root"):
+        directory.mkdir()
+        (directory / "7000.log").touch()
+        (directory / ".shardwright-node").write_text("mark\n")
+    their_link(give(data) / "link", roots)
+    link = their_link(host.theirs / "link", roots)
+    for words in (("drop_logs", f"{link}/7000.log"), ("drop_data", "mark", f"{link}/.")):
+        assert carried_out(host.programs, [change(Remove(words))], blueprint).failure is not None
+    assert carried_out(host.programs, [change(Remove(("drop_data", "mark", str(data))))], blueprint).failure is None
+    assert (data.exists(), len([*roots.iterdir()])) == (False, 2)
+
+
+def test_no_backup_goes_through_their_link(host: Host) -> None:
+    roots = host.base / "roots"
+    roots.mkdir()
+    sums = subprocess.check_output(["sha256sum", "private"], cwd=host.base, text=True)
+    values = f"SW_NAME=set SW_KIB=1 SW_SUMS={shlex.quote(sums.strip())} SW_MOUNT= SW_KEEP= SW_PROGRAM="
+    for directory, sets in ((their_link(host.theirs / "backups", roots), []), (roots, ["set"])):
+        script = f"{values} SW_DIRECTORY={directory}\n{with_library('receive_set.sh')}"
+        _, output = host.run(script, b"".join(archive([host.private])))
+        assert [path.name for path in roots.iterdir()] == sets, output
+
+
+# --- the way back of a takeover ----------------------------------------------------------------------------------------
+
+
+def give_back(host: Host, config: Path) -> tuple[int, str]:
+    """Give a replica back to an old server of `nobody`. The file `stopped` says that ours was stopped."""
+    data, control = host.base / "data/1", host.base / "control"
+    data.mkdir(parents=True, exist_ok=True)
+    (data / "started.conf").write_text(ROLE)
+    control.write_text(f"#!/bin/sh\ntouch {host.base}/stopped\n")
+    control.chmod(0o755)
+    small = replace(small_blueprint(host.base, 23090), control=str(control))
+    instance = replace(small.instances[0], config=f"{host.base}/23090.conf", log=f"{host.base}/23090.log")
+    facts = f"old_user=nobody old_dir={host.theirs} old_config={config}"
+    facts += " old_unit= old_rdb= old_aof= old_nodes= old_primary="
+    for ending, text in (("conf", "appendonly no\n"), ("taken-over", ""), ("old-server", facts)):
+        (host.base / f"23090.{ending}").write_text(text)
+    _, words = takeover.call(small, instance, facts)
+    return host.run(base64.b64decode(words[2]).decode())
+
+
+@pytest.mark.parametrize("shape", ["their link", "their link to its directory", "no configuration", "not readable"])
+def test_the_way_back_writes_to_no_other_file_of_root(host: Host, shape: str) -> None:
+    target, text = host.base / "other.conf", "name=value\n" if shape == "no configuration" else CONFIG
+    target.write_text(text)
+    target.chmod(0o600 if shape == "not readable" else 0o644)
+    config = {
+        "their link": their_link(host.theirs / "redis.conf", target),
+        "their link to its directory": their_link(host.theirs / "etc", host.base) / target.name,
+    }.get(shape, target)
+    code, output = give_back(host, config)
+    assert target.read_text() == text
+    assert (code, ROLE.strip() in output, (host.base / "stopped").exists()) == (1, True, False), output
+
+    target.write_text(text + ROLE)  # as the message says
+    target.chmod(0o644)
+    code, output = give_back(host, config)
+    assert (code, target.read_text()) == (0, text + ROLE), output
+
+
+@pytest.mark.parametrize("shape", ["theirs", "their link", "root's", "root's in their directory", "root's link"])
+def test_the_way_back_gives_the_old_configuration_its_role(host: Host, shape: str) -> None:
+    config = target = (host.theirs if shape == "root's in their directory" else host.base) / "redis.conf"
+    target.write_text(CONFIG)
+    target.chmod(0o644)
+    if shape.endswith("link"):
+        config = host.theirs / "link.conf"
+        config.symlink_to(target)
+    if shape.startswith("their"):
+        give(target)
+        give(config)
+    before = target.stat()
+    code, output = give_back(host, config)
+    assert (code, target.read_text()) == (0, CONFIG + ROLE), output
+    assert (target.stat().st_uid, target.stat().st_mode) == (before.st_uid, before.st_mode)
