@@ -54,7 +54,7 @@ def test_after_a_power_cut_a_primary_without_files_follows_its_replica(tmp_path:
         fill(made)
         made.kill(*range(6))
         made.delete_files(0)
-        assert "has no data files" in made.start(*range(6))
+        assert "has lost its data files" in made.start(*range(6))
         assert made.lost() == 0
         assert (made.role(0), made.role(3)) == ("slave", "master")
         assert "Reconfiguring myself" not in Path(made.made.instance(0).log).read_text(), "it never was a primary"

@@ -96,6 +96,18 @@ class TestCluster:
         assert self.found(made) == KEYS
         assert (replica, primary) in self.shards(made)
 
+    def test_an_old_snapshot_does_not_stand_in_for_a_deleted_append_only_file(self, made: Local) -> None:
+        (primary, replica), *_ = self.shards(made)
+        at(primary).save()
+        later = dict.fromkeys(KEYS, "later")
+        self.whole(made).mset_nonatomic(later)
+        await_disks(made.ports)
+        power_cut(made)
+        shutil.rmtree(data_of(made, primary) / "appendonlydir")
+        assert (done := made.shardwright("deploy", ".")).proved, done
+        assert self.found(made) == later
+        assert (replica, primary) in self.shards(made)
+
     @pytest.mark.long
     def test_a_deploy_after_a_power_cut_and_a_reinstalled_primary(self, made: Local) -> None:
         (primary, replica), *_ = self.shards(made)
@@ -123,7 +135,7 @@ class TestCluster:
         assert (refused.code, "loses-shard" in refused.err) == (4, True), refused
         assert at(replica).dbsize() == held
         status = made.shardwright("status", ".")
-        assert (status.code, f"promotes here:{replica}" in status.out) == (1, True), status
+        assert (status.code, f"promotes here:{replica}" in status.out + status.err) == (1, True), status
 
         done = made.shardwright("restore", ".", "--from", "sets", "--into", "lost-shards", "--allow", "loses-shard")
         assert done.proved, done

@@ -285,6 +285,8 @@ data:
 
     require_answer() { # after a password change, a healthy server may refuse our password
         printf '%s\n' "$said" | grep -q '^+PONG\|^-NOAUTH' && return 0
+        # A held replica refuses PING. The later checks say what it waits for.
+        [ "$(printf '%s\n' "$said" | grep -cE '^-MASTERDOWN|^master_link_down_since_seconds:-1$')" != 2 ] || return 0
         words=$(printf '%s\n' "$said" | grep -v '^+OK$\|^$' | tail -n 1)
         unready "its server does not answer PING: ${words:-no answer in $patience s}"
     }
