@@ -2,8 +2,9 @@
 
     .venv/bin/python -m tests.released.record 0.2.0
 
-Needs the history of this repository, `age`, and root: the release runs with a host name, a /srv and a loopback of its
-own, so that the fixtures say nothing about your machine. Run it once for each release, and never edit what it wrote.
+Needs the history of this repository, `age`, `helm`, `cc`, and root: the release runs with a host name, a /srv and a
+loopback of its own, so that the fixtures say nothing about your machine. What it leaves on hosts comes from a lab host.
+Run it once for each release, and never edit what it wrote.
 """
 
 import json
@@ -14,18 +15,22 @@ import socket
 import subprocess
 import sys
 import tarfile
+import tempfile
 import tomllib
 from pathlib import Path
 
 import yaml
-from tests.released.project import BIN, COLLECTION, HERE, KEYS, PLACE, Project
+from tests.released import examples
+from tests.released.project import BIN, COLLECTION, HERE, KEYS, PLACE, Project, helm_values
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 
 RELEASES = {
     "0.1.0": "bb5b5082562b949aa9fc028f3f6926f01198d907",
     "0.2.0": "526399835cfaea53d3187dc819167c68c1c8e87b",
+    "0.3.0": "32e7ae387960752d88c3a5e5a87d83532df0d790",
 }
+EARLY = ("0.1.0", "0.2.0")
 CODE = Path("/srv/release")
 ISOLATE = 'hostname control && ip link set lo up && mount -t tmpfs tmpfs /srv && mount -t tmpfs tmpfs /run && exec "$@"'
 
@@ -55,13 +60,15 @@ def check_out(version, code=CODE):
     )
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=code, check=True)
     settings = tomllib.loads((code / "pyproject.toml").read_text())
-    package = code / settings["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"][0]
+    wheel = settings["tool"]["hatch"]["build"]["targets"]["wheel"]
+    package = code / (wheel["packages"][0] if version in EARLY else "src/shardwright")
     metadata = package.with_name(f"shardwright-{version}.dist-info")
     metadata.mkdir()
     (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: shardwright\nVersion: {version}\n")
     entry = settings["project"]["scripts"]["shardwright"]
     (metadata / "entry_points.txt").write_text(f"[console_scripts]\nshardwright = {entry}\n")
-    (package.parent / "hiredis.py").write_text("raise ImportError  # 0.1.0 and 0.2.0 fail beside it\n")
+    if version in EARLY:
+        (package.parent / "hiredis.py").write_text("raise ImportError  # 0.1.0 and 0.2.0 fail beside it\n")
     for place in package.glob("platforms/hosts/bundle"):
         shutil.copy(default_bundle(), place / "engine.tar.gz")
     for path in package.glob("server/certificates.py"):  # valid from 2020 for 100 years, so that no test rots
@@ -71,7 +78,7 @@ def check_out(version, code=CODE):
 
 
 def write_project(project, commands):
-    project.shardwright("init", project.name)
+    project.init(more="tls: true\n" if (CODE / "docs/tls.md").exists() else "")
     hosts = [word for n in (1, 2, 3) for word in ("--host", f"cache-{n}=192.0.2.{n}@zone-{n}")]
     project.shardwright("init", "fleet", "--engine", "valkey", *hosts)
     if not (project.directory / "deploy").exists():  # 0.1.0 was used from a checkout
@@ -80,12 +87,6 @@ def write_project(project, commands):
         )
         shutil.copy(CODE / "config.py", project.directory)
     shutil.copy(default_bundle(), project.directory / "engine.tar.gz")
-    text = project.spec.read_text()
-    text = re.sub(r"ports: \[.*\]", f"ports: {project.ports}", text)
-    text = re.sub(r"maxmemory: \w+", "maxmemory: 64mb", text)
-    text = text.replace("engine: bundled", "engine: {product: bundled, bundle: ../../engine.tar.gz}")
-    text += "security: {password: {env: SHARDWRIGHT_PASSWORD}}\n"
-    project.spec.write_text(text + ("tls: true\n" if (CODE / "docs/tls.md").exists() else ""))
     project.pyinfra("cluster")
     with project.client() as cluster:
         for key, value in KEYS.items():
@@ -132,6 +133,24 @@ def step_kinds(package):
     return sorted(re.findall(r"\w+", union[1]))
 
 
+def later_names(project):
+    """What releases offer since 0.3.0."""
+    steps = "from shardwright.report.step_kinds import KINDS; print(*sorted(KINDS.values()))"
+    return {
+        "steps": project.python(steps).stdout.split(),
+        "options": project.options(),
+        "functions": project.functions(),
+        "fact": project.fact(),
+        "helm": helm_values(CODE / "charts/shardwright"),
+    }
+
+
+def data_names(project, package):
+    if project.version in EARLY:
+        return constant(package, "NAMES")
+    return sorted({name for names in project.options().values() for name in names} - {"out"})  # no script saves a plan
+
+
 def ansible_names(project):
     collection = CODE / "ansible_collections/shardwright/deploy"
     names = {"inventory": project.inventory(CODE), "plugins": {}, "playbooks": {}, "roles": {}}
@@ -160,12 +179,13 @@ def pack(project):
         archive.add(project.directory, "project", filter=neutral)
 
 
-def record(version):
+def record(version, host_files):
     package = check_out(version)
     for folder in (PLACE, "/srv/home"):
         Path(folder).mkdir()
     user = {"USER": "deploy", "HOME": "/srv/home", "XDG_CACHE_HOME": "/srv/home/.cache"}
     project = Project(PLACE, version, PYTHONPATH=str(package.parent), PATH=f"{BIN}:{os.defpath}", **user)
+    assert project.python("import shardwright; print(shardwright.__file__)").stdout.startswith(str(CODE))
     old = version == "0.1.0"
     project.python(SMALL_BUNDLE, "shardwright.engines.bundle" if old else "shardwright.platforms.hosts.bundle")
     codes = f"from shardwright.{'core.explaining' if old else 'report.codes'} import codes; print(*codes())"
@@ -176,23 +196,40 @@ def record(version):
         names = {
             "imports": imports(),
             "commands": commands,
-            "data": {name: project.refusal(name) for name in constant(package, "NAMES")},
+            "data": {name: project.refusal(name) for name in data_names(project, package)},
             "consents": constant(package, "CONSENTS"),
             "codes": project.python(codes).stdout.split(),
             "json": project.json_keys(with_json),
             "ansible": ansible_names(project),
-            "steps": step_kinds(package),
+            **({"steps": step_kinds(package)} if version in EARLY else later_names(project)),
         }
     finally:
         project.stop()
+    if version not in EARLY:
+        examples.write_all(project)
+        shutil.copytree(host_files, project.directory / "host")
     (HERE / f"{version}.json").write_text(json.dumps(names, indent=1) + "\n")
     pack(project)
 
 
+def record_host(version, scratch):
+    """Returns a folder with the files that the release has left on a lab host."""
+    package = check_out(version, scratch / "release")
+    (scratch / "project").mkdir()
+    examples.write_host(Project(scratch / "project", version, PYTHONPATH=str(package.parent)), scratch / "host")
+    return scratch / "host"
+
+
+def record_isolated(version, host_files):
+    again = [sys.executable, "-m", "tests.released.record", version, "isolated", host_files]
+    return subprocess.call(["unshare", "--uts", "--net", "--mount", "sh", "-c", ISOLATE, "sh", *again])
+
+
 if __name__ == "__main__":
-    if sys.argv[2:] == ["isolated"]:
+    release = sys.argv[1]
+    if sys.argv[2:3] == ["isolated"]:
         assert socket.gethostname() == "control"
-        record(sys.argv[1])
+        record(release, sys.argv[3])
     else:
-        again = [sys.executable, "-m", "tests.released.record", sys.argv[1], "isolated"]
-        sys.exit(subprocess.call(["unshare", "--uts", "--net", "--mount", "sh", "-c", ISOLATE, "sh", *again]))
+        with tempfile.TemporaryDirectory() as folder:
+            sys.exit(record_isolated(release, "" if release in EARLY else record_host(release, Path(folder))))

@@ -6,8 +6,9 @@ from typing import get_args
 import pytest
 import yaml
 from tests.kit.environments import ROOT
-from tests.released.project import MAIN, VERSIONS, released, unpack
+from tests.released.project import MAIN, VERSIONS, helm_values, released, unpack
 
+from shardwright.frontends.ansible.runs import option_names
 from shardwright.model.plan import Step
 from shardwright.report.step_kinds import KINDS
 
@@ -26,7 +27,7 @@ print(*(code for code in sys.argv[1:] if CliRunner().invoke(main, ["explain", co
 
 
 def every(kind):
-    return sorted({name for release in RELEASES for name in release[kind]} - GONE_IN_0_2)
+    return sorted({name for release in RELEASES for name in release.get(kind, ())} - GONE_IN_0_2)
 
 
 def merged(tables):
@@ -49,6 +50,19 @@ def test_imports(project):
 
 def test_verbs_flags_and_arguments(project):
     assert set(every("commands")) - set(project.commands()) == set()
+
+
+@pytest.mark.parametrize("kind", ["functions", "options"])
+def test_arguments_of_functions_and_options_of_verbs(project, kind):
+    wanted, found = merged(release.get(kind, {}) for release in RELEASES), getattr(project, kind)()
+    assert wanted
+    assert {f"{name}: {word}" for name in wanted for word in wanted[name] - set(found.get(name, ()))} == set()
+    assert wanted.keys() - found.keys() == set()
+
+
+def test_helm_values():
+    assert {".networkPolicy.apiServer.ports", ".cluster.kubernetes.storage.size"} <= set(every("helm"))
+    assert set(every("helm")) - set(helm_values(ROOT / "charts/shardwright")) == set()
 
 
 def test_codes(project):
@@ -78,6 +92,14 @@ def test_groups_and_variables_of_the_ansible_inventory(project):
     assert ours - set(project.inventory(ROOT)) == set()
 
 
+def read_by_modules(tasks):
+    """The variables that the modules of these tasks read themselves: the spec, consents, and the options of a verb."""
+    for module in re.findall(r"'shardwright\.deploy\.(\w+)':", str(tasks)):
+        source = (ROLES.parent / f"plugins/action/{module}.py").read_text()
+        options = [name for verb in re.findall(r'VERB = "(.+)"', source) for name in option_names(verb)]
+        yield from (f"shardwright_{name}" for name in ("spec", *re.findall(r'"(allow)"', source), *options))
+
+
 @pytest.mark.parametrize(("role", "variables"), merged(names["roles"] for names in ANSIBLE).items())
 def test_ansible_roles_use_their_variables(role, variables):
     """A comment, a description or a default that nothing reads does not count."""
@@ -86,4 +108,4 @@ def test_ansible_roles_use_their_variables(role, variables):
     defaults = [yaml.safe_load(path.read_text()) or {} for path in (ROLES / role).glob("[dv]*/main.yml")]
     templates = [path.read_text() for path in (ROLES / role).glob("templates/*")]
     words = re.findall(r"\w+", str([tasks, templates, [list(values.values()) for values in defaults]]))
-    assert variables - set(words) == set()
+    assert variables - {*words, *read_by_modules(tasks)} == set()

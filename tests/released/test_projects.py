@@ -6,7 +6,7 @@ import shutil
 import pytest
 import redis
 from tests.kit.ports import block, fixed_ports
-from tests.released.project import KEYS, VERSIONS, released, unpack
+from tests.released.project import KEYS, VERSIONS, released, since, unpack
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 
@@ -85,16 +85,26 @@ def test_json_keys(running):
 
 
 @NEWEST
+def test_keys_of_the_fact(running):
+    assert {key for version in since("0.3.0") for key in released(version)["fact"]} - set(running.fact()) == set()
+
+
+@NEWEST
 def test_consents(running):
     consents = {consent for version in VERSIONS for consent in released(version)["consents"]}
     running.shardwright("apply", running.name, "--dry", *(f"--allow={consent}" for consent in consents))
     assert "[consent-unknown]" in running.shardwright("apply", running.name, "--allow=nonsense", exits=(2,)).stderr
 
 
+def marks_of(name):
+    """Each name costs a run of pyinfra. Later ones take the same path, and `test_names.py` finds them in its table."""
+    if name not in released("0.2.0")["data"]:
+        return [pytest.mark.long]
+    return [NEEDS_AGE] if name in ("identity", "recipients") else []
+
+
 @NEWEST
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=[NEEDS_AGE] if name in ("identity", "recipients") else []) for name in REFUSALS]
-)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=marks_of(name)) for name in REFUSALS])
 def test_names_of_data(running, name):
     assert running.refusal(name) == REFUSALS[name]
 
