@@ -339,8 +339,9 @@ process_owner() { # of $pid: sets `uid`, `gid` and `groups`. The real IDs: a use
 is_contained() { [ "$(readlink "/proc/$pid/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; }
 
 as_process() { # <command>...: as the owner of $pid, with limits on time and output
-  # The second limit is for children that keep the pipe open.
-  as_ids "$uid" "$gid" "$groups" timeout -s KILL 4 "$@" | timeout 5 head -c 4096
+  # Both limits are longer than those of a part, so a late answer is reported as silence, and not as an empty one.
+  # The second one is for children that keep the pipe open.
+  as_ids "$uid" "$gid" "$groups" timeout -s KILL 20 "$@" | timeout 21 head -c 4096
 }
 
 # The running program is on stdin, because its file may have been replaced, and its owner may not be able to reach it.
