@@ -170,3 +170,43 @@ def test_a_shard_that_was_empty_needs_no_consent(tmp_path: Path, binary: Path) -
         made.start(0, 3)
         made.converge()
         assert made.lost() == 0
+
+
+def lose_data_and_role(made: Cluster) -> None:
+    """Member 3 takes over from member 0. Then all are killed, and it is left with only its nodes.conf from before."""
+    fill(made)
+    made.client(3).execute_command("CLUSTER SAVECONFIG")
+    earlier = (made.data(3) / "nodes.conf").read_text()
+    made.client(3).execute_command("CLUSTER FAILOVER")
+    wait_for(lambda: made.role(0) == "slave", "the roles are swapped")
+    made.settle()
+    wait_for(lambda: not made.client(0).info()["aof_rewrite_in_progress"], "its file has all keys")
+    made.kill(*range(6))
+    made.delete_files(3)
+    (made.data(3) / "nodes.conf").write_text(earlier)
+
+
+@releases("valkey-9.1", long=("redis-7.0",))
+def test_an_empty_primary_that_takes_itself_for_a_replica_asks_its_shard(tmp_path: Path, binary: Path) -> None:
+    with cluster(tmp_path / "host", binary, EVERYSEC) as made:
+        lose_data_and_role(made)
+        made.start(0, 1, 2, 4, 5)
+        assert "has taken over" in made.start(3)
+        assert made.lost() == 0
+        assert (made.role(0), made.role(3)) == ("master", "slave")
+
+
+@releases(long=("valkey-9.1", "redis-7.0"))
+def test_if_its_shard_starts_later_the_plan_keeps_the_copy_and_its_hint_leads_there(tmp_path, binary) -> None:
+    with cluster(tmp_path / "host", binary, EVERYSEC) as made:
+        lose_data_and_role(made)
+        made.start(3)
+        made.start(0, 1, 2, 4, 5)
+        with pytest.raises(PlanError) as refused:
+            made.converge()
+        assert f"run on here:{made.first}: CLUSTER FAILOVER TAKEOVER" in refused.value.hint
+        assert keys_of(made, 0) == KEYS
+
+        made.client(0).execute_command("CLUSTER FAILOVER TAKEOVER")
+        made.converge()
+        assert made.lost() == 0

@@ -23,6 +23,16 @@ def survivors(state: ClusterState, owner: StrangerState) -> tuple[NodeState, ...
     return tuple(node for node in replicas if node.view.keys or not is_held(node.view))
 
 
+def held_above_copy(state: ClusterState) -> tuple[NodeState, NodeState] | None:
+    """A held member, and a replica with keys that waits to copy it. An old `nodes.conf` without its data leads to this."""
+    by_id = state.by_id
+    for node in state.nodes.values():
+        primary = by_id.get(node.primary_id) if node.primary_id else None
+        if primary is not None and is_held(primary.view) and node.view.keys and not node.view.primary_link_up:
+            return primary, node
+    return None
+
+
 def successors(state: ClusterState, stranger: StrangerState) -> tuple[Seat, ...]:
     """Our nodes that took over slots of this dead owner, while other nodes still list it as the owner."""
     return tuple(e for e, node in state.nodes.items() if stranger.id in node.knows and node.slots & stranger.slots)

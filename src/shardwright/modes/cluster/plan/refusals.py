@@ -19,7 +19,7 @@ from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
-from shardwright.modes.cluster.survivors import heir_of, is_displaced, successors, survivors
+from shardwright.modes.cluster.survivors import heir_of, held_above_copy, is_displaced, successors, survivors
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
@@ -40,6 +40,7 @@ def refuse_unsafe_state(topology: Topology, state: ClusterState) -> None:
     _two_clusters(topology, state)
     _disputes(state)
     _missing_owners(state)
+    _empty_owner(state)
 
 
 def refuse_failing_disks(topology: Topology, state: ClusterState, made: Plan) -> None:
@@ -124,6 +125,8 @@ def still_settling(state: ClusterState) -> str:
             return f"{name} has failed, and its replica has not taken over yet"
         if heirs := successors(state, stranger):
             return f"{' and '.join(map(str, heirs))} took over from {name}, and not all nodes have heard of it yet"
+    if pair := held_above_copy(state):
+        return f"{pair[0].seat} has started without data, and {pair[1].seat} still follows it"
     for dispute in () if rivals_phase(state) else state.disputes:
         if any(group.issuperset(dispute.claimants) for group in state.groups):
             return (
@@ -272,6 +275,19 @@ def _missing_owners(state: ClusterState) -> None:
             continue
         if stranger.slots and not leaving.issuperset(stranger.known_by):
             raise _missing_owner(state, stranger)
+
+
+def _empty_owner(state: ClusterState) -> None:
+    if (pair := held_above_copy(state)) is None:
+        return
+    primary, replica = pair
+    raise PlanError(
+        "slot-owner-missing",
+        f"{primary.seat} has started without its data, and has {count(primary.view.keys, 'key')} now; its replica "
+        f"{replica.seat} has {count(replica.view.keys, 'key')}, which a copy would replace",
+        hint=f"to keep the keys of the replica, and lose any that clients have written to {primary.seat} since, run on "
+        f"{replica.seat}: CLUSTER FAILOVER TAKEOVER  then run again",
+    )
 
 
 def _missing_owner(state: ClusterState, stranger: StrangerState) -> PlanError:
