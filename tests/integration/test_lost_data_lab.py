@@ -137,6 +137,11 @@ class Project:
     def deploy(self, source: Path = ROOT) -> Result:
         return self.type("pyinfra -y inventory.py deploy.py", source)
 
+    def cut_power(self) -> None:
+        self.lab.stop(*self.hosts)
+        for server in self.servers:  # no host has closed its connections, so their next use would fail
+            server.client.connection_pool.disconnect()
+
     def primary(self) -> Server:
         return next(server for server in self.servers if server.is_primary())
 
@@ -193,13 +198,13 @@ def filled_cluster(folder: Path, lab: Lab, source: Path = ROOT) -> Project:
 
 
 def reinstall_after_power_cut(project: Project, host: LabHost) -> None:
-    project.lab.stop(*project.hosts)
+    project.cut_power()
     project.lab.reset(host)
     project.lab.start(*(other for other in project.hosts if other != host))
 
 
 def delete_files_after_power_cut(project: Project, server: Server) -> None:
-    project.lab.stop(*project.hosts)
+    project.cut_power()
     server.delete_files()
     project.lab.start(*project.hosts)
 
