@@ -11,7 +11,15 @@ import redis
 from tests.kit.certificates import served_certificate
 from tests.kit.environments import CANARY, NEXT
 from tests.kit.pods import import_engine, lost_writes, pods_of
-from tests.kit.reconciling import has_true_labels, is_healed, lose_volume, members, new_clients, reconciler_of
+from tests.kit.reconciling import (
+    has_true_labels,
+    is_healed,
+    lose_two_primaries,
+    lose_volume,
+    members,
+    new_clients,
+    reconciler_of,
+)
 from tests.kit.sentinel_pods import MODE
 from tests.kit.writer import writing
 
@@ -111,6 +119,21 @@ class TestOneCluster:
         assert set(errors) == {None}
         assert lost_writes(pods.address(), DATA) == 0
         assert members(pods)[victim]["db0"]["keys"] > 300
+
+    def test_the_replicas_of_two_primaries_that_lost_their_volumes_at_once_take_over(self, reconciler):
+        """The third primary is no majority, so the servers elect nobody."""
+        pods = reconciler.pods
+        until_healed(reconciler)
+        reconciler.stop()
+        try:
+            lose_two_primaries(pods)
+        finally:
+            reconciler.start()
+        reconciler.until_ready()
+        until_healed(reconciler)
+        assert lost_writes(pods.address(), DATA) == 0
+        for name, client in zip(members(pods), pods.clients(), strict=True):
+            assert pods.is_released(name, client), name
 
     @pytest.mark.long
     def test_a_second_lost_volume_is_replaced_while_the_first_identity_is_banned(self, reconciler):

@@ -74,6 +74,7 @@ def ha(shared: SentinelPods) -> SentinelPods:
     shared.pods.write(*ALL)
     if not shared.names:
         assert "proved: 1 primary, 2 replicas, 3 Sentinels" in shared.deploy()
+        shared.await_release()
     return shared
 
 
@@ -196,9 +197,13 @@ def test_a_killed_primary_is_replaced_without_dns_and_loses_no_confirmed_write(h
 def test_a_primary_that_lost_its_volume_does_not_empty_the_replicas(ha: SentinelPods) -> None:
     """Its container is back long before the Sentinels would miss it."""
     old = confirmed(ha, "emptied")
+    keys = ha.at(old).dbsize()
     ha.pods.shell(old, "rm -r /data/6379 /data/run/6379")
     os.kill(ha.pods.pid(old), signal.SIGKILL)
     assert (ha.primary() != old, everywhere(ha, "emptied")) == (True, True)
+    assert "this replica has no data" in ha.pods.kubectl("logs", old, "--container=server")
+    ha.await_release()
+    assert [ha.at(name).dbsize() for name in ha.names] == [keys] * 3
 
 
 @pytest.mark.long
@@ -209,6 +214,7 @@ def test_clients_do_not_reach_a_sentinel_that_lost_its_volume_until_it_has_joine
     assert all(ha.at("cache", 26379).sentinel_masters() for _ in range(30))
     assert "service-un" not in ha.deploy()
     assert (ha.pods.endpoints(), everywhere(ha, "lost")) == ({*ha.names}, True)
+    ha.await_release()
 
 
 @pytest.mark.long
@@ -303,6 +309,7 @@ def test_tls_with_a_new_password_and_a_new_certificate(empty: SentinelPods) -> N
     ha.pods.write(*encrypted)
     ha.deploy()
     ha.login |= {"ssl": True, "ssl_ca_certs": str(tls / "ca.crt"), "ssl_check_hostname": True}
+    ha.await_release()
     assert [page["redis_up"] for _, _, page in pages(ha.pods)] == [1] * 6
     running = ha.pods.uids()
     for old in ("previous", "retired"):
@@ -316,6 +323,11 @@ def test_tls_with_a_new_password_and_a_new_certificate(empty: SentinelPods) -> N
     hands_over(ha)
     os.kill(ha.pods.pid(confirmed(ha, "killed")), signal.SIGKILL)
     assert everywhere(ha, "killed")
+    emptied = confirmed(ha, "emptied")
+    ha.pods.shell(emptied, "rm -r /data/6379 /data/run/6379")
+    os.kill(ha.pods.pid(emptied), signal.SIGKILL)
+    assert (ha.primary() != emptied, everywhere(ha, "emptied")) == (True, True)
+    ha.await_release()
     (tls / "pods.pem").unlink()
     ha.deploy()
     places = [(port, name) for name in ha.names for port in (6379, 26379)]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -42,6 +43,13 @@ $kubectl exec redis-0 -- valkey-cli --cluster create --cluster-replicas 1 --clus
 """
 """How people make a cluster without shardwright."""
 KINDS = "services,configmaps,secrets,networkpolicies,poddisruptionbudgets,statefulsets,pods"
+HELD = {
+    "repl-diskless-sync-delay": "2147483647",
+    "replica-serve-stale-data": "no",
+    "replica-priority": "0",
+    "cluster-replica-no-failover": "yes",
+}
+"""Settings of a server that has started without data."""
 
 
 class Pods:
@@ -161,6 +169,22 @@ class Pods:
             return "no member" in self.kubectl("get", "events", f"--field-selector=involvedObject.uid={uid or 0}")
 
         wait_for(probed, limit=150)
+
+    def lose_at_once(self, *pods: str) -> None:
+        """Delete pods with their claims. Their servers are frozen first, so that none hands over."""
+        for pid in [self.pid(pod) for pod in pods]:
+            os.kill(pid, signal.SIGSTOP)
+        self.kubectl("delete", "pvc", *(f"data-{pod}" for pod in pods), "--wait=false")
+        self.kubectl("delete", "pod", *pods, "--grace-period=1")
+
+    def is_released(self, pod: str, client: redis.Redis) -> bool:
+        """Whether the server of a pod, which `client` reaches, has nothing left of the hold after a start without data."""
+        settings = client.config_get("*replica*") | client.config_get("repl-*")
+        return (
+            all(settings[name] != value for name, value in HELD.items())
+            and "shardwright:guard" not in client.acl_users()
+            and ".shardwright-unsynced" not in self.shell(pod, "ls -A /data/6379")
+        )
 
     def drain_each_node(self) -> None:
         """Drain one node after the other. A pod whose volume is on its node waits for it, so pods go one at a time."""

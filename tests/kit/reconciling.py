@@ -150,6 +150,38 @@ def lose_volume(pods: Pods, pod: str) -> None:
     pods.kubectl("delete", "pod", pod)
 
 
+def lose_two_primaries(pods: Pods) -> None:
+    """Let two primaries lose pod and claim at once. Returns when their replicas have asked for a copy in vain."""
+    before = members(pods)
+    lost = sorted(name for name, one in before.items() if one["role"] == "master")[:2]
+    replicas = [name for name in before if name not in lost and name[:-1] in {one[:-1] for one in lost}]
+
+    def in_step() -> bool:
+        now = members(pods)
+        return all(now[name].get("db0") == now[primary]["db0"] for name, primary in zip(replicas, lost, strict=True))
+
+    def asked() -> bool:
+        time.sleep(0.5)  # kubectl takes much CPU
+        now = members(pods)
+        return all(now.get(name, {}).get("sync_full") for name in lost)
+
+    def set_timeout(seconds: int) -> None:
+        for name, client in zip(before, pods.clients(), strict=True):
+            if name in replicas:
+                client.config_set("repl-timeout", seconds)
+
+    wait_for(in_step, "replicas with all keys")
+    pods.lose_at_once(*lost)
+    set_timeout(3)  # a connection that was begun to an old pod hangs for that long
+    wait_for(asked, "that the replicas ask the new pods for a copy", limit=180)
+    set_timeout(60)
+    time.sleep(7)  # a server that is not held begins the copy after 5 s at most
+    after = members(pods)
+    assert [after[name].get("db0") for name in lost] == [None, None]
+    assert [after[name]["db0"]["keys"] for name in replicas] == [before[name]["db0"]["keys"] for name in lost]
+    assert not pods.endpoints() & {*lost}
+
+
 @contextmanager
 def new_clients(pods: Pods, password=CANARY):
     """Connect new clients through the Service, one after the other. Yields a list with each one's error, or None."""

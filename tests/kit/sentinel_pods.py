@@ -105,6 +105,11 @@ class SentinelPods:
         told: Any = self.at(pod, 26379).sentinel_masters()
         return dict(told["cache"])
 
+    def await_release(self) -> None:
+        """Wait until no server is held any more."""
+        for name in self.names:
+            wait_for(lambda name=name: self.pods.is_released(name, self.at(name)), f"the release of {name}")
+
     def primary(self) -> str:
         """Wait until all Sentinels name one pod, and all others copy it. Returns its name."""
         found: list[str] = []
