@@ -10,6 +10,7 @@ import pytest
 import redis
 from tests.integration.test_sentinels_local import Deployment, is_proved
 from tests.kit.environments import CANARY, client
+from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed
 from tests.kit.ports import block
 from tests.kit.waiting import wait_for
@@ -109,13 +110,19 @@ class TestCluster:
         assert (replica, primary) in self.shards(made)
 
     @pytest.mark.long
-    def test_a_deploy_after_a_power_cut_and_a_reinstalled_primary(self, made: Local) -> None:
-        (primary, replica), *_ = self.shards(made)
+    def test_a_start_with_two_emptied_primaries_is_red_and_its_hints_bring_all_keys_back(self, made: Local) -> None:
+        *emptied, _ = self.shards(made)
         power_cut(made)
-        reinstall(made, primary)
-        assert (done := made.run()).proved, done
+        for primary, _ in emptied:
+            delete_files(made, primary)
+            (data_of(made, primary) / "nodes.conf").unlink()
+        started = made.shardwright("start", ".")
+        assert started.code == 1, started
+        verified = made.shardwright("verify", ".")
+        typed = advised("majority-lost", verified.out, "shardwright")
+        assert advised("setting-differs", verified.out, "shardwright") == typed
+        assert (done := made.shardwright(*typed.split()[1:])).proved, done
         assert self.found(made) == KEYS
-        assert (replica, primary) in self.shards(made)
         assert made.run().changed_nothing
 
     def test_only_the_shard_without_a_copy_comes_from_the_backup(self, made: Local) -> None:
