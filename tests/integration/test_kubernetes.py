@@ -23,7 +23,8 @@ from tests.kit.environments import CANARY, SHARDWRIGHT
 from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
-from tests.kit.pods import Pods, import_engine, pods_of, start_by_hand
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand
+from tests.kit.reconciling import is_healed, lose_two_primaries, members
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -36,6 +37,7 @@ users:
 WORDS = {name: f"can4ry-of-{name}-and-long-enough" for name in ("admin", "replica", "shop")}
 AS_USERS = ["OK", "NOPERM", "NOPERM", "cluster_state:ok"]
 """What `answers` gives of the named users."""
+DATA = {f"data:{n}": str(n) for n in range(1000)}
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(300)]
 
 
@@ -112,6 +114,48 @@ def test_clients_do_not_reach_a_pod_that_lost_its_volume_until_it_has_joined(pod
     assert (code, name in message, "no slots and no primary" in message) == (1, True, True), said
     code, said = pods.types(advised("pod-not-ready", pods.run("verify")[1], "shardwright"))
     assert (code, len(pods.endpoints())) == (0, 6), said
+
+
+def fill(pods: Pods) -> None:
+    """Write `DATA`, and wait until each replica has its part."""
+    with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
+        client.mset_nonatomic(DATA)
+        for primary in client.get_primaries():
+            wait_for(lambda primary=primary: client.execute_command("WAIT", 1, 1000, target_nodes=primary) == 1)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_a_deploy_promotes_the_replicas_of_two_primaries_that_lost_their_volumes_at_once(pods: Pods) -> None:
+    fill(pods)
+    lose_two_primaries(pods)
+    code, said = pods.run("deploy")
+    assert (code, "promote a replica" in said) == (0, True), said
+    assert (lost_writes(pods.address(), DATA), is_healed(members(pods))) == (0, True), said
+
+
+@pytest.mark.long
+def test_a_primary_without_data_files_lets_its_replica_take_over_when_all_servers_start_again(pods: Pods) -> None:
+    """It still has nodes.conf, by which it owns its slots."""
+    fill(pods)
+    for client in pods.clients():
+        client.save()
+    found = members(pods)
+    emptied = min(name for name, one in found.items() if one["role"] == "master")
+    pods.shell(emptied, "rm /data/6379/dump.rdb")
+    for pid in [pods.pid(name) for name in found]:
+        os.kill(pid, signal.SIGKILL)
+
+    def in_step() -> bool:
+        now = members(pods)
+        return sum(one.get("master_link_status") == "up" for one in now.values()) == 3 and pods.whole()
+
+    wait_for(in_step, "three replicas in step", limit=200)
+    assert (lost_writes(pods.address(), DATA), members(pods)[emptied]["role"]) == (0, "slave")
+    client = pods.clients()[[*found].index(emptied)]
+    wait_for(lambda: pods.is_released(emptied, client), "its release")
+    code, said = pods.run("deploy")  # spreads the primaries again
+    assert code == 0, said
 
 
 def test_a_service_that_leads_nowhere_is_not_proved(pods: Pods) -> None:
