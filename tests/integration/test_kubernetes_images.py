@@ -80,6 +80,23 @@ def test_a_cluster(pods: Pods) -> None:
     assert (first.role()[0], told.failed, lost_writes(pods.address(), told.acknowledged)) == (b"master", [], 0)
 
 
+def test_a_replica_without_data_files_is_released_and_its_guard_leaves_no_zombies(pods: Pods) -> None:
+    """One is left: the process that has released the server ends as its child."""
+    code, said = pods.run("deploy")
+    assert code == 0, said
+    primary, replica = first_shard(pods)
+    first, second = (pods.clients()[int(name[-1])] for name in (primary, replica))
+    assert (first.set("b", "confirmed"), first.wait(1, 2000)) == (True, 1)
+    pods.shell(replica, "rm /data/6379/dump.rdb")
+    os.kill(pods.pid(replica), signal.SIGKILL)
+    wait_for(lambda: "sync: Finished with success" in log_after_restart(pods, replica), limit=150)
+    assert "this replica has no data" in log_after_restart(pods, replica)
+    wait_for(lambda: pods.is_released(replica, second), "its release")
+    zombies = pods.shell(replica, "grep -ls '^State:.Z' /proc/[0-9]*/status; true").split()
+    lasting = pods.shell(replica, "sleep 2; grep -ls '^State:.Z' /proc/[0-9]*/status; true").split()
+    assert (second.dbsize(), len({*zombies} & {*lasting}) <= 1) == (1, True), lasting
+
+
 def test_a_primary_with_sentinels(pods: Pods) -> None:
     pods.write(MODE)
     with SentinelPods(pods).resolving() as ha:
