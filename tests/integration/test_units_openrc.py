@@ -125,8 +125,11 @@ def test_a_killed_or_stopped_primary_is_replaced_by_its_replica(site: tuple[LabH
         lambda: node.decode() in {row["node_id"] for row in second.execute_command("CLUSTER NODES").values()},
         "the second knows the first by its id",
     )
+    for server in (first, second):  # the guard holds new servers until a deploy releases them
+        server.config_set("repl-diskless-sync-delay", 5)
     second.execute_command("CLUSTER REPLICATE", node)
     await_replica(first, second)
+    wait_for(lambda: first.execute_command("CLUSTER INFO")["cluster_state"] == "ok", "it accepts writes")
     confirm_keys(first, "killed")
     host.exec(f"kill -9 {first.info('server')['process_id']}")
     await_replica(second, first)
