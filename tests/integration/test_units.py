@@ -118,6 +118,8 @@ def test_the_server_runs_with_what_the_spec_says(tmp_path: Path) -> None:
     made.write()
     assert made.control("start", "22010").returncode == 0
     try:
+        made.client().execute_command("CLUSTER ADDSLOTS", 0)  # a server outside a cluster is held
+        assert made.control("restart", "22010").returncode == 0
         has = made.client().config_get("*")
         here = made.instance()
         wanted = {
@@ -166,6 +168,8 @@ def test_only_a_redis_that_can_protect_its_bus_is_told_to(
     program.chmod(0o755)
     guard.write_text(guard.read_text().replace(ready.blueprint.engine.server, str(program)))
     config.write_text(config.read_text() + 'tls-cluster "yes"\n' * encrypted)
+    member = f"{'a' * 40} 127.0.0.1:22000@32000 myself,master - 0 0 1 connected 0-16383\n"  # so it is not held
+    Path(ready.instance().data, "nodes.conf").write_text(member)
     started = ready.guard("become", "22000")
     assert (started.returncode, started.stdout.split()) == (0, ["--cluster-bus-port-protected-mode", value] * knows)
 
