@@ -1,28 +1,17 @@
-"""For all tests: the settings of Hypothesis, ``--long``, which tests may run side by side, and early failure reports."""
+"""For all tests: the settings of Hypothesis, ``--long`` and ``--part``, the order of tests, early failure reports."""
 
 from __future__ import annotations
 
 import gc
+import os
 import signal
 
 import pytest
 from hypothesis import HealthCheck, settings
+from tests.kit import durations
+from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of
 from xdist.remote import Producer
-from xdist.scheduler import LoadFileScheduling
 from xdist.scheduler.protocol import Scheduling
-
-# Their ports, or the names of their labs, are of each process alone. All other files have fixed ones.
-SPREAD = ("tests/contract/", "tests/engine/", "tests/integration/test_hosts_lab.py")
-# A cluster's lock on this machine goes by its name. Files whose clusters have the same name run in one process.
-SAME_NAME = {
-    "source": ("test_backup.py",),
-    "cache": (
-        *("test_backup_schedule.py", "test_adopt_sentinels.py"),
-        *("test_first_minutes.py", "test_readme_runs.py"),
-    ),
-    "lost": ("test_restore_lost.py",),
-    "talk": ("test_command_line.py",),
-}
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -40,18 +29,26 @@ def pytest_sessionstart() -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Lets a run have the tests that take too long for every run."""
+    """Lets a run have the tests that take too long for every run, and only a part of its tests."""
     parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
+    parser.addoption("--part", type=parse_part, metavar="K/N", help="run part K of N parts of about equal time")
 
 
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave those out without ``--long``."""
-    if config.getoption("--long"):
-        return
-    late = [item for item in items if item.get_closest_marker("long")]
-    if late:
-        config.hook.pytest_deselected(items=late)
-        items[:] = [item for item in items if not item.get_closest_marker("long")]
+    """Choose among the tests that -m and -k have left. In a run with several processes, start the longest first."""
+    measured = durations.read()
+    seconds = {
+        item.nodeid: durations.seconds_of(item.nodeid, {marker.name for marker in item.iter_markers()}, measured)
+        for item in items
+        if config.getoption("--long") or not item.get_closest_marker("long")
+    }
+    if part := config.getoption("--part"):
+        share = share_of(part, seconds)
+        seconds = {test: duration for test, duration in seconds.items() if test in share}
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in seconds])
+    by_id = {item.nodeid: item for item in items}
+    items[:] = [by_id[test] for test in (longest_first(seconds) if hasattr(config, "workerinput") else seconds)]
 
 
 def pytest_collection_finish() -> None:
@@ -59,19 +56,11 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
-class ByFileWhereNeeded(LoadFileScheduling):
-    """``--dist loadfile``, but for the files whose tests can do without."""
-
-    def _split_scope(self, nodeid: str) -> str:
-        file = nodeid.partition("::")[0]
-        names = (name for name, files in SAME_NAME.items() if file.rpartition("/")[2] in files)
-        return next(names, nodeid if nodeid.startswith(SPREAD) else file)
-
-
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> Scheduling | None:
-    """Ours in place of ``--dist loadfile``."""
-    return ByFileWhereNeeded(config, log) if config.getvalue("dist") == "loadfile" else None
+    """Ours in place of ``--dist loadfile``. It keeps the order of the tests."""
+    config.option.loadscopereorder = False
+    return ByGroup(config, log) if config.getvalue("dist") == "loadfile" else None
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -85,6 +74,8 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(20_000)
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(EarlyFailures(config))
+        if os.environ.get(durations.UPDATE):
+            config.pluginmanager.register(durations.Recorder(config.rootpath))
 
 
 class EarlyFailures:

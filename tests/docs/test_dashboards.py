@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import shutil
@@ -26,7 +25,7 @@ from tests.docs.test_alerts import (
     without,
 )
 from tests.kit.grafana import DASHBOARDS, Json, dashboard, filled, panels, words
-from tests.kit.releases import CACHE
+from tests.kit.grafana_schema import grafana_schema
 
 UPDATE = "SHARDWRIGHT_UPDATE_GOLDEN=1 scripts/test tests/docs/test_dashboards.py"
 NAMES = ("overview", "server")
@@ -51,28 +50,10 @@ def test_panels_do_not_overlap_and_use_the_chosen_data_source(name: str) -> None
 
 # --- Grafana's schema ---------------------------------------------------------------------------------------------------
 
-PACKAGES = ("@grafana/schema@13.2.3", "typescript@5.9.3")
 
-
-@pytest.fixture
-def node_modules() -> Path:
-    if not shutil.which("npm"):
-        pytest.skip("Grafana's schema needs npm")
-    directory = CACHE / "grafana-schema" / "-".join(package.rpartition("@")[2] for package in PACKAGES)
-    directory.mkdir(parents=True, exist_ok=True)
-    with (directory / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (directory / "installed").exists():
-            command = ["npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", *PACKAGES]
-            done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=300, check=False)
-            if done.returncode:
-                pytest.skip(f"npm could not download Grafana's schema: {done.stderr[-300:]}")
-            (directory / "installed").touch()
-    return directory / "node_modules"
-
-
-def test_the_json_fits_the_schema_of_grafana(node_modules: Path, tmp_path: Path) -> None:
-    """The schema is a package of TypeScript types. The compiler also rejects keys that they do not have."""
+def test_the_json_fits_the_schema_of_grafana(tmp_path: Path) -> None:
+    """The compiler also rejects keys that the types do not have."""
+    node_modules = grafana_schema()
     lines = [Path(__file__).with_name("grafana_schema.ts").read_text("utf-8")]
     for name in NAMES:
         board = dashboard(name)

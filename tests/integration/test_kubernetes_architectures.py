@@ -5,7 +5,6 @@ from __future__ import annotations
 import platform
 import re
 import shlex
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -14,7 +13,7 @@ from tests.kit.environments import SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.kubernetes.node import Node
 from tests.kit.kubernetes.node_ssh import ssh_to_nodes
-from tests.kit.lab.common import install_tools
+from tests.kit.lab.common import install_missing
 from tests.kit.pods import pods_of
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800)]
@@ -65,8 +64,7 @@ def test_a_node_with_another_architecture_gets_its_engine_by_the_command_of_the_
 ) -> None:
     if (lab := kubernetes.lab) is None:
         pytest.skip("the nodes of a cluster that somebody else runs are not ours to change")
-    if not shutil.which(EMULATOR):
-        install_tools([EMULATOR], {EMULATOR: "qemu-user-static"})
+    install_missing({EMULATOR: "qemu-user-static"})
     node, own = lab.node("n2"), build(tmp_path / "bundles", "bundle", "build", "--with-shell")
     with pods_of(lab, tmp_path, "none", "mixed") as pods, ssh_to_nodes(lab, tmp_path) as ssh:
         pods.kubectl(

@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 from tests.kit.kubernetes import KubernetesLab
 from tests.kit.lab import sources
-from tests.kit.lab.common import LabError, apt_get, cache_dir, install_tools, locked, run
+from tests.kit.lab.common import LabError, apt_get, cache_dir, install_missing, locked, run
 
 from shardwright.app.project.engine_image import build_image
 from shardwright.platforms.kubernetes.control.image_libraries import needed
@@ -107,8 +107,7 @@ def musl_busybox() -> Path:
 
 def _fetch_source(work: Path) -> Path:
     """Uses package lists of its own, so that those of this machine stay as they are."""
-    if missing := [tool for tool in COMPILERS if not shutil.which(tool)]:
-        install_tools(missing, COMPILERS)
+    install_missing(COMPILERS)
     archive = sources.debian_archive()
     (work / "sources.list").write_text(f"deb-src [signed-by={archive.keyring}] {archive.mirror} bookworm main\n")
     (work / "lists/partial").mkdir(parents=True)

@@ -107,6 +107,8 @@ LIBRARIES = {
     "lettuce": _JAVA,
     "redis-client": Language(("ruby", "dpkg-deb"), ("client.rb",), _install_ruby, _ruby, RUBY_SUITE),
 }
+IN_EVERY_RUN = ("redis-py", "ioredis")
+"""The others are tested with ``--long``."""
 
 
 def program(library: str) -> list[str]:

@@ -8,7 +8,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.kit.kubernetes.build import Unavailable, ensure_build
+from tests.kit.kubernetes.build import Unavailable
 from tests.kit.kubernetes.lab import DEFAULT_LAB, KubernetesLab
 from tests.kit.lab.common import LabError
 
@@ -60,7 +60,7 @@ def _parser() -> argparse.ArgumentParser:
 def _do(options: argparse.Namespace, lab: KubernetesLab) -> int:
     match options.verb:
         case "build":
-            print(ensure_build(lab.say))
+            print(lab.prepare())
         case "up":
             begun = time.monotonic()
             lab.up(options.nodes)

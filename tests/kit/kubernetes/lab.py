@@ -17,8 +17,7 @@ from tests.kit.kubernetes import control_plane, worker
 from tests.kit.kubernetes.build import build_directory, ensure_build
 from tests.kit.kubernetes.network import CONTROL_PLANE, network_of
 from tests.kit.kubernetes.node import Node, filled
-from tests.kit.lab.common import LabError, cache_dir, install_tools, locked, run
-from tests.kit.lab.root import missing_tools
+from tests.kit.lab.common import LabError, cache_dir, install_missing, locked, missing_tools, run
 
 TOOLS = {"runc": "runc", "iptables": "iptables", "ip": "iproute2", "openssl": "openssl"}
 DEFAULT_LAB = "lab"
@@ -58,7 +57,7 @@ class KubernetesLab:
             Unavailable: Kubernetes is not built yet, and can't be built here.
             LabError: it did not start, with the end of the log; or it already runs with another number of nodes.
         """
-        build = self._prepare()
+        build = self.prepare()
         with locked(self._lock):
             if self._runs():
                 if len(self.nodes) != nodes:
@@ -74,11 +73,9 @@ class KubernetesLab:
             self._start(control, workers)
             (self.home / "lab.json").write_text(json.dumps({"build": str(build), "nodes": nodes}))
 
-    def _prepare(self) -> Path:
-        with locked(cache_dir() / "tools.lock", limit=1800):
-            if missing := missing_tools(TOOLS):
-                self.say(f"installing {', '.join(missing)}")
-                install_tools(missing, TOOLS)
+    def prepare(self) -> Path:
+        """Install the tools that are missing, and build Kubernetes if needed. Returns the build directory."""
+        install_missing(TOOLS, self.say)
         return ensure_build(self.say)
 
     def _start(self, control: Node, workers: list[Node]) -> None:

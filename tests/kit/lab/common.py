@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import fcntl
 import os
+import shutil
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -111,10 +112,26 @@ def apt_get(*words: str, check: bool = True, cwd: Path = Path("/")) -> subproces
         return run("env", f"--chdir={cwd}", "DEBIAN_FRONTEND=noninteractive", *command, check=check, timeout=600)
 
 
-def install_tools(missing: Sequence[str], packages_of: Mapping[str, str] = TOOLS) -> None:
-    """Install the Debian packages that provide the missing tools."""
-    packages = sorted({packages_of[tool] for tool in missing})
+def apt_install(*packages: str) -> None:
+    """Install Debian packages on this machine. Updates the package lists if they are missing or too old for that."""
     install = ("install", "--no-install-recommends", *packages)
     if apt_get(*install, check=False).returncode:
         apt_get("update")
         apt_get(*install)
+
+
+def missing_tools(tools: Iterable[str] = TOOLS) -> list[str]:
+    """Those of the programs that this machine does not have."""
+    path = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
+    return [tool for tool in tools if not shutil.which(tool, path=path)]
+
+
+def install_missing(packages_of: Mapping[str, str], say: Callable[[str], None] = lambda text: None) -> None:
+    """Install the Debian package of each program that is missing.
+
+    Looks under the lock: while another process installs a package, its program is there before it works.
+    """
+    with locked(cache_dir() / "tools.lock", limit=1800):
+        if missing := missing_tools(packages_of):
+            say(f"installing {', '.join(missing)}")
+            apt_install(*sorted({packages_of[tool] for tool in missing}))

@@ -16,9 +16,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Protocol
 
-from tests.kit.lab.common import LabError, install_tools, run, wait_for
+from tests.kit.lab.common import LabError, install_missing, run, wait_for
 from tests.kit.lab.lab import LabHost
-from tests.kit.lab.root import missing_tools
 
 TOOLS = {
     "linux.uml": "user-mode-linux",
@@ -93,8 +92,7 @@ class Network(Protocol):
 
 def install_guest_tools() -> None:
     """Install the kernel, the NFS client and the NFS server, if they are missing."""
-    if missing := missing_tools(TOOLS):
-        install_tools(missing, TOOLS)
+    install_missing(TOOLS)
 
 
 @contextmanager

@@ -16,11 +16,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.kit.lab.common import DEFAULT_LAB, LabError, cache_dir, locked, run, wait_for
+from tests.kit.lab.common import DEFAULT_LAB, LabError, cache_dir, locked, missing_tools, run, wait_for
 from tests.kit.lab.faults import Faults
 from tests.kit.lab.machine import Machine
 from tests.kit.lab.network import Network, network_of
-from tests.kit.lab.root import ensure_layers, missing_tools, ssh_key
+from tests.kit.lab.root import ensure_layers, ssh_key
 
 NAME_VARIABLE = "SHARDWRIGHT_LAB"
 ZONES = ("a", "b", "c")

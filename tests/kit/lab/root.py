@@ -11,13 +11,13 @@ import hashlib
 import json
 import os
 import shutil
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from tests.kit.lab import sources
 from tests.kit.lab.added_layers import ADDED_LAYERS
-from tests.kit.lab.common import TOOLS, apt_get, cache_dir, install_tools, locked, run
+from tests.kit.lab.common import TOOLS, apt_install, cache_dir, install_missing, locked, run
 from tests.kit.lab.seed import SEED_SCRIPT, seed_files
 
 SUITES = ("bookworm", "trixie", *ADDED_LAYERS)
@@ -51,26 +51,16 @@ def ssh_key() -> Path:
     return key
 
 
-def missing_tools(tools: Iterable[str] = TOOLS) -> list[str]:
-    """The programs that a lab needs but this machine does not have."""
-    path = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
-    return [tool for tool in tools if not shutil.which(tool, path=path)]
-
-
 def ensure_layers(suite: str = "bookworm", say: Callable[[str], None] = lambda text: None) -> Layers:
     """The cached layers of a Debian suite. If they are missing, they are built, which takes one to two minutes."""
     if suite in ADDED_LAYERS:
         return _with_added_layer(suite, say)
     cache = cache_dir()
-    with locked(cache / "tools.lock", limit=1800):
-        missing = missing_tools()
-        if missing:
-            say(f"installing {', '.join(missing)}")
-            install_tools(missing)
+    install_missing(TOOLS, say)
     with locked(cache / f"build-{suite}.lock", limit=1800):
         archive = sources.debian_archive()
         if not archive.keyring.exists():
-            apt_get("install", "debian-archive-keyring")
+            apt_install("debian-archive-keyring")
         root = cache / f"root-{suite}-{_digest(DEBOOTSTRAP_RECIPE, suite, BASE_PACKAGES, asdict(archive))}"
         if not root.exists():
             say(f"debootstrap of {suite} (about a minute, once)")

@@ -13,9 +13,8 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tests.kit.lab.common import cache_dir, install_tools, locked, run
+from tests.kit.lab.common import install_missing, run
 from tests.kit.lab.lab import LabHost
-from tests.kit.lab.root import missing_tools
 from tests.kit.lab.stand_in import unpacked
 
 TOOLS = {"rpmbuild": "rpm", "createrepo_c": "createrepo-c", "gpg": "gnupg"}
@@ -68,13 +67,16 @@ data:
 """
 
 
+def install_rpm_tools() -> None:
+    """Install what builds and signs packages, if it is missing."""
+    install_missing(TOOLS)
+
+
 class RpmRepository:
     """A repository in `directory`. Add packages, then `publish`. Its public key is the file `key.asc` there."""
 
     def __init__(self, directory: Path) -> None:
-        with locked(cache_dir() / "tools.lock", limit=1800):
-            if missing := missing_tools(TOOLS):
-                install_tools(missing, TOOLS)
+        install_rpm_tools()
         directory.mkdir(parents=True)
         self.directory, self.key = directory, directory / "key.asc"
         self._streams: dict[tuple[str, str], list[str]] = {}

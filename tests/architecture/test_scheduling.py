@@ -1,0 +1,106 @@
+"""``--long`` and ``--part``, as pytest runs them in a small project with our `conftest.py`."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from tests.kit.environments import ROOT
+
+STORY = """
+import pytest
+
+@pytest.fixture(scope="class")
+def done():
+    return []
+
+class TestInOrder:
+    def test_first(self, done):
+        done.append("first")
+
+    @pytest.mark.long
+    def test_second(self, done):
+        assert done == ["first"]
+
+@pytest.mark.long
+@pytest.mark.parametrize("case", ["a::b", "c", "d", "e"])
+def test_alone(case):
+    pass
+"""
+SHARED = """
+import pytest
+
+done = []
+
+def test_first():
+    done.append("first")
+
+@pytest.mark.long
+def test_second():
+    assert done == ["first"]
+"""
+SECONDS = {
+    "tests/engine/test_story.py::TestInOrder::test_first": 20,
+    "tests/engine/test_story.py::TestInOrder::test_second": 20,
+    "tests/engine/test_story.py::test_alone": 10,
+    "tests/integration/test_shared.py::test_first": 30,
+    "tests/integration/test_shared.py::test_second": 11,
+    "tests/integration/test_gone.py::test_gone": 5,
+}
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    shutil.copytree(ROOT / "tests/kit/lab", tmp_path / "tests/kit/lab")
+    for name in ("conftest.py", "kit/__init__.py", "kit/durations.py", "kit/scheduling.py"):
+        shutil.copy(ROOT / "tests" / name, tmp_path / "tests" / name)
+    for name, text in (("engine/test_story.py", STORY), ("integration/test_shared.py", SHARED)):
+        (tmp_path / "tests" / name).parent.mkdir()
+        (tmp_path / "tests" / name).write_text(text)
+    (tmp_path / "tests/durations.json").write_text(json.dumps(SECONDS))
+    (tmp_path / "pytest.ini").write_text("[pytest]\npythonpath = .\ntestpaths = tests\nmarkers = long\n")
+    return tmp_path
+
+
+def passed(project: Path, *options: str, **variables: str) -> list[str]:
+    """The tests that a successful run has passed, in their order."""
+    words = [sys.executable, "-m", "pytest", "-p", "xdist", "-rp", *options]
+    environ = {"PATH": os.environ["PATH"], "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", **variables}
+    done = subprocess.run(words, cwd=project, env=environ, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return [line.removeprefix("PASSED ") for line in done.stdout.splitlines() if line.startswith("PASSED ")]
+
+
+def test_parts_stand_alone_take_equal_time_and_have_each_test_once(project: Path) -> None:
+    parts = [passed(project, "--long", f"--part={number}/3") for number in (1, 2, 3)]
+    assert [sum(SECONDS[test.partition("[")[0]] for test in part) for part in parts] == [41, 40, 40]
+    tests = [test for part in parts for test in part]
+    assert len(set(tests)) == len(tests) == 8
+
+
+def test_a_run_with_processes_starts_with_the_longest_group_and_leaves_out_long_tests(project: Path) -> None:
+    assert passed(project, "-n1", "--dist=loadfile") == [
+        "tests/integration/test_shared.py::test_first",
+        "tests/engine/test_story.py::TestInOrder::test_first",
+    ]
+
+
+def test_an_update_keeps_the_durations_of_tests_that_did_not_run(project: Path) -> None:
+    passed(project, "tests/integration", SHARDWRIGHT_UPDATE_DURATIONS="1")
+    too_short, gone = "tests/integration/test_shared.py::test_first", "tests/integration/test_gone.py::test_gone"
+    kept = {test: seconds for test, seconds in SECONDS.items() if test not in (too_short, gone)}
+    assert json.loads((project / "tests/durations.json").read_text()) == kept
+
+
+@pytest.mark.parametrize("words", [["--part"], ["--part", "0/3"], ["--part=4/3"], ["--part", "1/99"], ["--part", "1"]])
+def test_the_script_refuses_a_wrong_part_before_it_installs_anything(words: list[str], tmp_path: Path) -> None:
+    shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
+    command = [tmp_path / "scripts/test", "--long", *words]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, "wanted K/N" in done.stderr) == (3, True), done.stderr
+    assert os.listdir(tmp_path) == ["scripts"]
