@@ -1,0 +1,54 @@
+# Calls .ci/run as root on a new runner. CONTRIBUTING.md says what the runner needs.
+name: suite
+
+"on":
+  workflow_call:
+    inputs:
+      part:
+        description: K/N runs that part of the long tests. Empty runs the tests of every change.
+        type: string
+        default: ""
+      results:
+        description: The name of the artifact with the results.
+        type: string
+        default: results
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ${{ vars.TEST_RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: ${{ inputs.part && 240 || 90 }}
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          fetch-depth: 0 # tests run the code of earlier releases
+          persist-credentials: false
+
+      - name: Install micromamba, unless the runner has it
+        run: |
+          if ! command -v micromamba; then
+            "${CONDA:?the runner needs micromamba or conda}/bin/conda" create --yes --quiet \
+              --prefix "$RUNNER_TEMP/conda" --override-channels --channel conda-forge micromamba
+            sudo ln -s "$RUNNER_TEMP/conda/bin/micromamba" /usr/local/bin/micromamba
+          fi
+
+      - name: Test
+        env:
+          PART: ${{ inputs.part }}
+        run: |
+          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE/.git"
+          sudo env "PATH=$PATH" bash .ci/run ${PART:+--long --part "$PART"}
+
+      - name: Give the files back to the runner
+        if: always()
+        run: sudo chown -R "$(id -u):$(id -g)" "$GITHUB_WORKSPACE"
+
+      - name: Keep the results
+        if: always()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: ${{ inputs.results }}
+          path: build/tests
