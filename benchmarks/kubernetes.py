@@ -93,7 +93,7 @@ def ours(pods: Pods) -> Figures:
     yield from noticed("rolling restart", pods.address(), lambda: deploy(pods))
     yield from noticed("drain of each node", pods.address(), pods.drain_each_node)
     deploy(pods)
-    with writing(6379, None, pods.address()) as told:
+    with writing(6379, None, pods.address(), pause=0) as told:
         time.sleep(1)
     yield DELETED, until_formed(pods, lambda: delete_all(pods))
     yield "all pods deleted: writes lost", lost_writes(pods.address(), told.acknowledged, None)
@@ -131,7 +131,7 @@ def delete_all(pods: Pods) -> subprocess.Popen[str]:
 
 def noticed(name: str, address: str, change: Callable[[], object]) -> Figures:
     """What a client notices that writes during a change."""
-    with writing(6379, None, address) as told:
+    with writing(6379, None, address, pause=0) as told:
         change()
     yield f"{name}: longest time without a write, s", told.gap
     yield f"{name}: failed calls", len(told.failed)

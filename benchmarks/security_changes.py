@@ -78,7 +78,7 @@ def one_round() -> Iterator[tuple[str, Told]]:
                 port, ca = (ports[0] + OFFSET, home.directory / "trusted.crt") if trusted else (ports[0], None)
                 if ca is not None:
                     ca.write_bytes((home.directory / "tls" / trusted).read_bytes())
-                with writing(port, CANARY, ca=ca) as told:
+                with writing(port, CANARY, ca=ca, pause=0) as told:
                     deploy(home)
                 require_kept(told, port, ca)
                 yield change, told

@@ -9,13 +9,15 @@ from pathlib import Path
 import pytest
 from tests.kit.bench import Bench, FakeBench, RealBench, Release, servers
 from tests.kit.ports import block
-from tests.kit.releases import RELEASES, long_if_between, release_or_skip
+from tests.kit.releases import RELEASES, release_or_skip
 
 MakeBench = Callable[..., Bench]
 KINDS = [
     *(pytest.param(("fake", r), id="-".join(("fake", *r))) for r in RELEASES),
     *(
-        pytest.param(("real", r), id="-".join(("real", *r)), marks=[pytest.mark.engine, *long_if_between(r)])
+        pytest.param(
+            ("real", r), id="-".join(("real", *r)), marks=[pytest.mark.engine, *[pytest.mark.long] * (r != RELEASES[0])]
+        )
         for r in RELEASES
     ),
 ]

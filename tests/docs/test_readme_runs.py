@@ -29,9 +29,10 @@ SHOWN = "/home/you/shardwright"
 OWN_PROJECT = "tests/integration/test_own_project_lab.py runs it on real hosts"
 NOT_RUN = {
     "scripts/demo": "makes .venv and runs MAIN; MAIN is run here",
+    "scripts/test --quick": "a part of scripts/test",
     "scripts/test": "runs this very test",
     "export SHARDWRIGHT_PASSWORD=...": "only for the hosts below",
-    "pip install .": "tests/integration/test_first_minutes.py installs the wheel",
+    "pip install .": "tests/integration/test_own_project_lab.py installs the wheel",
     "pyinfra --dry inventory.py deploy.py": OWN_PROJECT,
     "pyinfra -y inventory.py deploy.py": OWN_PROJECT,
     "shardwright backup cache.yml --to /backups": OWN_PROJECT,
@@ -138,6 +139,7 @@ def test_the_readme_shows_a_part_of_that_run() -> None:
     assert "\n".join(lasting(excerpt)) in "\n".join(lasting(FIRST_RUN.read_text()))
 
 
+@pytest.mark.long
 @pytest.mark.engine
 def test_a_run_prints_what_it_printed_before(checkout: Checkout) -> None:
     done = checkout.run(MAIN)

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 from tests.kit.adopting import KEPT, PASSWORD, VARIABLE, adopt, commands_since, made_by_hand, settled
 from tests.kit.clusters import Lab, client, fail_over, lab, shape
-from tests.kit.releases import each_release
+from tests.kit.releases import newest_valkey, oldest_redis
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport
@@ -104,7 +104,7 @@ def quiet() -> Callable[[Lab], None]:
     return reset
 
 
-@each_release
+@oldest_redis
 def test_a_cluster_made_by_redis_cli_is_adopted_without_changes(
     tmp_path: Path, binary: Path, password: str | None, quiet: Callable[[Lab], None]
 ) -> None:
@@ -137,7 +137,7 @@ def test_a_cluster_made_by_redis_cli_is_adopted_without_changes(
         assert_nothing_to_do(made, tmp_path)
 
 
-@each_release
+@newest_valkey
 def test_a_cluster_whose_primaries_failed_over_is_adopted_as_it_is(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path / "s", binary=binary, settings=KEPT) as made:
         made_by_hand(made, follows="120")
@@ -150,7 +150,7 @@ def test_a_cluster_whose_primaries_failed_over_is_adopted_as_it_is(tmp_path: Pat
         assert_nothing_to_do(made, tmp_path)
 
 
-def test_uneven_replicas_are_refused_and_nothing_is_written(tmp_path: Path) -> None:
+def test_uneven_replicas_and_an_existing_environment_are_refused(tmp_path: Path) -> None:
     with lab(tmp_path / "s", settings=KEPT) as made:
         made_by_hand(made, follows="011")
         done = adopt(made, tmp_path)
@@ -163,6 +163,9 @@ def test_uneven_replicas_are_refused_and_nothing_is_written(tmp_path: Path) -> N
         settled(made, 3)
         assert adopt(made, tmp_path).exit_code == 0, "the way out that the message names"
         assert_nothing_to_do(made, tmp_path)
+        again = adopt(made, tmp_path)
+        assert (again.exit_code, "[environment-exists]" in again.output) == (2, True)
+        assert adopt(made, tmp_path, "--force").exit_code == 0
 
 
 def test_uneven_slots_and_a_dropped_setting_of_one_node_are_warnings(tmp_path: Path) -> None:
@@ -176,16 +179,6 @@ def test_uneven_slots_and_a_dropped_setting_of_one_node_are_warnings(tmp_path: P
         assert f"h1:{made.ports[0]} (127.0.0.1:{made.ports[0]}) owns 6,384" in done.output
         assert f"1000000 on 127.0.0.1:{made.ports[1]}" in done.output
         assert "maxmemory" not in (tmp_path / "taken" / "cluster.yml").read_text()
-
-
-def test_an_existing_environment_is_not_overwritten(tmp_path: Path) -> None:
-    with lab(tmp_path / "s", settings=KEPT) as made:
-        made_by_hand(made)
-        assert adopt(made, tmp_path).exit_code == 0
-        again = adopt(made, tmp_path)
-        assert again.exit_code == 2
-        assert "[environment-exists]" in again.output
-        assert adopt(made, tmp_path, "--force").exit_code == 0
 
 
 def test_without_the_password_the_hint_names_the_option(tmp_path: Path) -> None:

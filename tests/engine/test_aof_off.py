@@ -44,6 +44,7 @@ def test_all_keys_survive_a_crash_right_after(tmp_path: Path) -> None:
         assert_kept(made, pairs)
 
 
+@pytest.mark.long
 def test_nothing_on_a_disk_is_lost_when_all_are_killed_while_it_is_switched_off_and_on(tmp_path: Path) -> None:
     """Under a writer. The deploy dies, too: after the first server, and when all are switched and the files are not."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
@@ -79,6 +80,7 @@ def test_writes_after_the_snapshot_survive_a_crash_of_all_once_the_file_is_off(t
         assert made.lost() == 0
 
 
+@pytest.mark.long
 def test_a_crash_in_the_first_rewrite_after_it_is_on_again_loses_nothing_either(tmp_path: Path) -> None:
     """The old append-only file is still there, and the new one is not written yet."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:

@@ -197,6 +197,7 @@ def test_a_drill_proves_a_backup_in_a_cluster_that_is_gone_afterwards(
     assert not [p for p in Path("/proc").glob("[0-9]*/cwd") if str(tmp_path) in os.path.realpath(p)]
 
 
+@pytest.mark.long
 def test_a_torn_newest_backup_fails_a_drill_and_is_named_by_a_restore(site: Site, folder: Path, tmp_path: Path) -> None:
     good = Path(shutil.copytree(folder, tmp_path / "sets" / "source-20000101T000000Z-0000"))
     torn = Path(shutil.copytree(folder, good.with_name(folder.name)))

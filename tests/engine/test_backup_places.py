@@ -126,6 +126,7 @@ def test_backups_are_kept_listed_checked_and_restored_there(site: Site, target: 
         assert target.names() == {empty}
 
 
+@pytest.mark.long
 @RCLONE_FIRST
 def test_a_schedule_is_watched_there_and_a_torn_backup_fails_its_drill(site: Site, target: Target) -> None:
     with Path("cluster.yml").open("a") as spec:

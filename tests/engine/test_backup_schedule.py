@@ -31,6 +31,7 @@ def verified() -> tuple[int, set[str]]:
     return done.exit_code, set(re.findall(r"\[((?:backup|recovery)[a-z-]+)\]", done.stdout))
 
 
+@pytest.mark.long
 def test_verify_and_metrics_follow_the_scheduled_jobs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     with lab(tmp_path, 3, password=PASSWORD) as made:

@@ -57,8 +57,9 @@ def replace_by_an_empty_one(made: Lab, dead: Server) -> None:
     dead.start()
 
 
+@pytest.mark.long
 @by_key
-@pytest.mark.parametrize("end", ["source", pytest.param("target", marks=pytest.mark.long)])
+@pytest.mark.parametrize("end", ["source", "target"])
 def test_clients_find_all_keys_when_the_run_reports_the_silent_node(tmp_path: Path, binary: Path, end: str) -> None:
     with formed(tmp_path, 6, binary=binary, timeout=SHORT) as made:
         pairs = fill(made, 3000)

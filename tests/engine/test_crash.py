@@ -16,7 +16,7 @@ import pytest
 from redis import ResponseError
 from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, alive, cluster, text
 from tests.kit.oom_killer import kill_for_memory
-from tests.kit.releases import releases
+from tests.kit.releases import each_release, oldest_redis, releases
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 from tests.kit.write_gap import gap_of
@@ -25,7 +25,7 @@ from shardwright.spec.model import Persistence
 
 pytestmark = pytest.mark.engine
 
-each_engine = releases("valkey-9.1", "redis-7.0", "valkey-8.1")
+each_engine = releases("valkey-9.1", "redis-7.0", long=("valkey-8.1",))
 TAKEN = "has taken over: this server starts as its replica"
 ALIGNED = "giving replicas the shard ID of their primary"
 
@@ -83,7 +83,7 @@ def test_what_a_slow_disk_held_back_is_not_lost(tmp_path: Path, binary: Path) ->
         assert made.lost() == 0
 
 
-@releases("valkey-9.1", "redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))
+@oldest_redis
 @pytest.mark.parametrize("killed", [0, 1], ids=["source", "target"])
 def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, binary: Path, killed: int) -> None:
     """On Redis, the new primary does not know that the slot is open, and a target without its source refuses clients."""
@@ -96,7 +96,8 @@ def test_a_crash_at_one_end_of_a_half_moved_slot_loses_no_key(tmp_path: Path, bi
         assert made.lost() == 0
 
 
-@releases("valkey-8.1", "redis-8.8", long=("redis-7.0", "valkey-9.1", "redis-8.0"))
+@pytest.mark.long
+@each_release
 def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: Path, binary: Path) -> None:
     """It owns no slot yet, but it has keys. It has two replicas: on Redis, one of them still follows it afterwards."""
     with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
@@ -117,7 +118,8 @@ def test_a_crash_of_a_new_primary_during_its_first_slot_loses_no_key(tmp_path: P
         assert made.lost() == 0
 
 
-@releases("valkey-8.1", long=("valkey-9.1",))
+@pytest.mark.long
+@releases("valkey-8.1", "valkey-9.1")
 @pytest.mark.parametrize(
     ("kept", "in_order"),
     [(SNAPSHOTS, False), (replace(EVERYSEC, fsync="always"), False), (EVERYSEC, True)],
@@ -183,6 +185,7 @@ def held(made: Cluster, number: int) -> int:
     return made.client(number).info("keyspace").get("db0", {}).get("keys", 0)
 
 
+@pytest.mark.long
 def test_a_kill_for_lack_of_memory_and_a_majority_that_is_gone(tmp_path: Path) -> None:
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:
         made.write(1)
@@ -251,7 +254,8 @@ def test_a_primary_without_a_replica_starts_with_what_its_disk_has(tmp_path: Pat
         assert (made.lost(), made.role(0), made.role(1)) == (0, "master", "master")
 
 
-@releases("valkey-9.1", long=("valkey-8.1",))
+@pytest.mark.long
+@releases("valkey-9.1", "valkey-8.1")
 @pytest.mark.parametrize("case", ["after a stop", "after an early crash", "replicas of each other"])
 def test_a_server_starts_although_it_saved_two_ids_for_a_shard(tmp_path: Path, binary: Path, case: str) -> None:
     """Servers write such a nodes.conf while gossip is under way. Valkey 8.1.1 crashes when it reads one."""
@@ -278,6 +282,7 @@ def test_a_server_starts_although_it_saved_two_ids_for_a_shard(tmp_path: Path, b
         assert made.client(3).dbsize() == 500
 
 
+@pytest.mark.long
 def test_the_flag_nofailover_is_no_failure(tmp_path: Path) -> None:
     """A first deploy turns elections off for a moment. Peers of a Redis 7.0 still show that for seconds after it."""
     with cluster(tmp_path / "host", bundled_binary(), SNAPSHOTS) as made:

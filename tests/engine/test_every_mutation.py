@@ -282,6 +282,7 @@ def with_tls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Encrypted]:
         yield made
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "value"),
     [

@@ -64,6 +64,7 @@ def test_two_clusters_with_data_are_not_joined(tmp_path: Path) -> None:
         assert snapshot(made, range(6)) == before
 
 
+@pytest.mark.long
 def test_slots_that_two_isolated_nodes_claim_are_not_assigned(tmp_path: Path) -> None:
     with lab(tmp_path) as made:
         for n in (0, 1):

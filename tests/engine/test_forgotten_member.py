@@ -23,6 +23,7 @@ def meets(made: Lab) -> int:
     return sum(made[n].info("commandstats").get("cmdstat_cluster|meet", {}).get("calls", 0) for n in range(6))
 
 
+@pytest.mark.long
 def test_a_deploy_outlasts_the_ban_on_a_forgotten_member(tmp_path: Path) -> None:
     with lab(tmp_path, settings={"cluster-blacklist-ttl": str(BAN)}) as made:
         assert made.deploy().healthy

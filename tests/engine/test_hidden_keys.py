@@ -80,6 +80,7 @@ def test_all_databases_are_counted_even_if_the_server_refuses_transactions(tmp_p
         assert [finding.code for finding in about_keys(made)] == ["keys-uncounted"]
 
 
+@pytest.mark.long
 @releases("valkey-9.1")
 def test_no_server_restarts_while_keys_are_hidden(tmp_path, binary):
     with lab(tmp_path, binary=binary, settings={"appendonly": "yes"}) as made:

@@ -96,7 +96,7 @@ def test_a_primary_that_clients_have_emptied_stays_the_primary(tmp_path: Path) -
         assert (made.role(0), keys_of(made, 0), keys_of(made, 3)) == ("master", 0, 0)
 
 
-@each_release
+@newest_valkey
 def test_a_replica_without_files_serves_nobody_and_is_not_elected_before_its_copy(tmp_path: Path, binary: Path) -> None:
     """With a validity factor of 0, the servers alone would elect it. It restarts twice, so it has empty files."""
     with cluster(tmp_path / "host", binary, EVERYSEC, QUICK, ("cluster-replica-validity-factor", "0")) as made:
@@ -121,7 +121,7 @@ def test_a_replica_without_files_serves_nobody_and_is_not_elected_before_its_cop
         assert keys_of(made, 3) == KEYS
 
 
-@each_release
+@oldest_redis
 def test_a_reinstalled_primary_feeds_nobody_and_the_plan_promotes_its_replica(tmp_path: Path, binary: Path) -> None:
     """Two primaries are gone, so no replica could win a vote. One replica has restarted, and the other has not."""
     with cluster(tmp_path / "host", binary, EVERYSEC, ("repl-diskless-sync-max-replicas", "1")) as made:

@@ -87,6 +87,7 @@ def evened(made: Lab) -> int:
     return len(asked)
 
 
+@pytest.mark.long
 @each_release
 def test_a_former_primary_becomes_primary_again_only_with_new_votes(tmp_path: Path, binary: Path) -> None:
     """Redis counts the votes of its last election: for some milliseconds it takes writes that are lost."""

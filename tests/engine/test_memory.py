@@ -135,6 +135,7 @@ def as_somebody(made: Lab, index: int) -> tuple[str, ...]:
     return words
 
 
+@pytest.mark.long
 def test_a_copy_that_never_ends_is_told_with_its_cause_and_ends_with_a_larger_buffer(made: Lab) -> None:
     for name, value in (
         ("repl-backlog-size", "16384"),

@@ -83,7 +83,7 @@ def test_large_keys_of_one_slot_go_one_at_a_time_among_many_small_ones(tmp_path:
         pytest.param(("valkey", "9.1"), "target", id="valkey-9.1-target", marks=pytest.mark.long),
         pytest.param(("valkey", "8.1"), "target", id="valkey-8.1-target", marks=pytest.mark.long),
         pytest.param(("redis", "8.0"), "source", id="redis-8.0-source", marks=pytest.mark.long),
-        pytest.param(("redis", "7.0"), "target", id="redis-7.0-target"),
+        pytest.param(("redis", "7.0"), "target", id="redis-7.0-target", marks=pytest.mark.long),
     ],
     indirect=["binary"],
 )
@@ -116,6 +116,7 @@ def test_a_move_continues_after_a_failover_of_source_or_target(tmp_path: Path, b
         assert not made.converge().changed
 
 
+@pytest.mark.long
 @each_release
 def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tmp_path: Path, binary: Path) -> None:
     """Its successor and the target take its slots at once: Redis leaves it without slots then, and drops what it held."""

@@ -135,6 +135,7 @@ def test_other_servers_close_a_slot_with_keys_on_both_sides(tmp_path: Path, bina
         assert_kept(made, KEYS)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("binary", "end"),
     [
@@ -185,6 +186,7 @@ def test_a_key_on_both_nodes_stops_the_run_and_both_copies_stay(tmp_path: Path) 
         assert_kept(made, {**KEYS, "{3}b": "other"})
 
 
+@pytest.mark.long
 def test_a_source_that_is_not_marked_gets_no_key_while_the_move_is_finished(tmp_path: Path) -> None:
     """Only the target has a mark: keys that clients write meanwhile must not be deleted when it takes the slot over."""
     with lab(tmp_path) as made:

@@ -12,7 +12,7 @@ import redis
 from tests.kit.clusters import Lab, assert_proved, client, codes, fill, found, lab
 from tests.kit.environments import logs_in
 from tests.kit.login_writer import knocking
-from tests.kit.releases import each_release, newest_valkey, releases
+from tests.kit.releases import newest_valkey, releases
 from tests.kit.servers import LocalAddresses, Server
 
 from shardwright.adapters.clock import RealClock
@@ -81,7 +81,7 @@ def lost(made: Lab, acknowledged: Mapping[str, str]) -> list[str]:
         return [key for key, value in acknowledged.items() if everything.get(key) != value]
 
 
-@each_release
+@newest_valkey
 def test_no_login_is_refused_while_its_password_is_valid(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, binary=binary, password=OLD, settings=SETTINGS) as made:
         assert deploy(made, Security(Secret(OLD)))[0].healthy

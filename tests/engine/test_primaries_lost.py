@@ -49,6 +49,7 @@ def in_replicas(made: Lab, n: int) -> None:
     wait_for(confirmed, "its replicas have all writes", 60)
 
 
+@pytest.mark.long
 def test_a_primary_dies_in_a_run_its_replica_takes_over_and_the_run_is_resumed(tmp_path: Path) -> None:
     with formed(tmp_path, 8, settings={"appendonly": "yes"}, timeout=SHORT) as made:
         pairs = filled(made)
@@ -76,6 +77,7 @@ def test_a_primary_dies_in_a_run_its_replica_takes_over_and_the_run_is_resumed(t
         assert_kept(made, pairs)
 
 
+@pytest.mark.long
 def test_without_a_replica_nothing_is_changed_whatever_is_allowed_until_the_primary_is_back(tmp_path: Path) -> None:
     with lab(
         tmp_path,
@@ -109,7 +111,9 @@ def test_without_a_replica_nothing_is_changed_whatever_is_allowed_until_the_prim
         assert_kept(made, pairs)
 
 
-@pytest.mark.parametrize("lost", [False, True], ids=["they-come-back", "lost-for-good"])
+@pytest.mark.parametrize(
+    "lost", [pytest.param(False, marks=pytest.mark.long), True], ids=["they-come-back", "lost-for-good"]
+)
 def test_without_a_majority_no_replica_is_promoted(tmp_path: Path, lost: bool) -> None:
     with formed(tmp_path, 8, settings={"appendonly": "yes"}, timeout=SHORT) as made:
         pairs = filled(made)

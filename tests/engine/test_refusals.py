@@ -63,6 +63,7 @@ def test_a_replica_with_another_password_for_its_primary_is_named(tmp_path: Path
         assert_proved(made)
 
 
+@pytest.mark.long
 def test_a_node_that_freezes_during_the_run_is_named(tmp_path: Path) -> None:
     with lab(tmp_path) as made:
         process = made.servers[3].process

@@ -110,7 +110,7 @@ def short_second_look(monkeypatch):
     monkeypatch.setattr(compare_replicas, "SECOND_LOOK", 0.0)
 
 
-@each_release
+@newest_valkey
 def test_each_kind_of_difference_is_named(tmp_path, binary):
     with pair_of(tmp_path, binary, binary) as pair:
         pair.replica.pfcount("visitors")
@@ -266,6 +266,7 @@ def contents(server):
     return dict(zip(keys, reads.execute(raise_on_error=False)[1:], strict=True))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_a_replica_that_differs_is_not_proved_backed_up_or_promoted_and_a_deploy_copies_it_again(tmp_path, mode):
     with claimed(tmp_path) as local:

@@ -115,6 +115,7 @@ def test_replicas_are_added_and_taken_away(tmp_path: Path, binary: Path) -> None
         assert_alone_and_empty(made, [made.ports.index(port) for port in gone])
 
 
+@pytest.mark.long
 @releases("redis-7.0")
 def test_a_leaving_host_is_emptied_and_stays_forgotten(tmp_path: Path, binary: Path) -> None:
     """Looks again when the ban on forgotten nodes has run out: takes 70 s. Redis 7.0 tells nobody whom it forgot."""
@@ -159,7 +160,7 @@ EFFECTS = (3, 14)
     ("binary", "fate"),
     [
         pytest.param(("redis", "7.0"), Fate.HALF, id="redis-7.0-half"),
-        pytest.param(("valkey", "8.1"), Fate.LAST, id="valkey-8.1-last"),
+        pytest.param(("valkey", "8.1"), Fate.LAST, id="valkey-8.1-last", marks=pytest.mark.long),
     ],
     indirect=["binary"],
 )
@@ -199,7 +200,7 @@ def test_an_atomic_move_that_was_left_running_is_waited_for(tmp_path: Path) -> N
         pytest.param(("valkey", "9.1"), "source", id="valkey-9.1-source"),
         pytest.param(("valkey", "9.1"), "target", id="valkey-9.1-target", marks=pytest.mark.long),
         pytest.param(("valkey", "8.1"), "source", id="valkey-8.1-source", marks=pytest.mark.long),
-        pytest.param(("redis", "8.0"), "target", id="redis-8.0-target"),
+        pytest.param(("redis", "8.0"), "target", id="redis-8.0-target", marks=pytest.mark.long),
     ],
     indirect=["binary"],
 )
@@ -223,7 +224,8 @@ def test_an_end_that_is_killed_during_a_move_and_comes_back(tmp_path: Path, bina
         assert_no_slot_is_open(made)
 
 
-@releases("valkey-8.1", long=("redis-7.0",))
+@pytest.mark.long
+@releases("valkey-8.1", "redis-7.0")
 def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: Path, binary: Path) -> None:
     """The replica has the keys that had come; the mark of their slot it has from Valkey alone."""
     with formed(tmp_path, 6, binary=binary, settings={"appendonly": "yes"}, timeout=SHORT) as made:
@@ -298,6 +300,7 @@ def test_another_machine_takes_the_place_of_a_dead_one(tmp_path: Path, binary: P
         assert_kept(made, pairs)
 
 
+@pytest.mark.long
 def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

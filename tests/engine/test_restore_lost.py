@@ -13,7 +13,7 @@ import pytest
 import redis
 from tests.kit.backups import PASSWORD, Site, backed_up, fill_in
 from tests.kit.clusters import client, codes, lab, nodes_of
-from tests.kit.releases import releases
+from tests.kit.releases import each_release, releases
 from tests.kit.stale_readers import stale_readers
 from tests.kit.waiting import wait_for
 
@@ -97,13 +97,15 @@ def test_a_lost_shard_is_served_only_with_its_keys(tmp_path: Path) -> None:
         assert site.clients().exists(*KEYS) == 0
 
 
-@releases("redis-7.0", long=("valkey-9.1", "valkey-8.1", "redis-8.0", "redis-8.8"))
+@pytest.mark.long
+@each_release
 def test_two_lost_shards_come_back_together(tmp_path: Path, binary: Path) -> None:
     with lab(tmp_path, 5, replicas=0, password=PASSWORD, binary=binary) as made:
         assert_comes_back(saved(Site(made, tmp_path, "lost", replicas=0)), 8_000, 16_000)
 
 
-@releases("valkey-9.1", long=("redis-7.0", "valkey-8.1", "redis-8.0", "redis-8.8"))
+@pytest.mark.long
+@each_release
 @pytest.mark.parametrize("phase", ["give up lost shards", "assign slots"])
 def test_a_new_primary_restarts_with_all_keys(
     tmp_path: Path, binary: Path, phase: str, monkeypatch: pytest.MonkeyPatch
@@ -198,6 +200,7 @@ def test_a_deploy_does_not_serve_what_a_failed_restore_left(
         }
 
 
+@pytest.mark.long
 def test_other_keys_and_a_cluster_without_survivors_are_refused(tmp_path: Path) -> None:
     with lab(tmp_path, 3, replicas=0, password=PASSWORD) as made:
         site = saved(Site(made, tmp_path, "lost", replicas=0))

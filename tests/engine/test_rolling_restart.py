@@ -117,10 +117,10 @@ def test_settings_that_the_data_do_not_fit_stop_one_server_only(tmp_path: Path) 
     [
         pytest.param(("redis", "7.0"), ("valkey", "9.1"), id="redis-7.0-to-valkey-9.1"),
         pytest.param(("redis", "7.0"), ("valkey", "8.1"), id="redis-7.0-to-valkey-8.1", marks=pytest.mark.long),
-        pytest.param(("redis", "7.0"), ("redis", "8.0"), id="redis-7.0-to-8.0"),
+        pytest.param(("redis", "7.0"), ("redis", "8.0"), id="redis-7.0-to-8.0", marks=pytest.mark.long),
         pytest.param(("redis", "7.0"), ("redis", "8.8"), id="redis-7.0-to-8.8", marks=pytest.mark.long),
         pytest.param(("redis", "8.0"), ("redis", "8.8"), id="redis-8.0-to-8.8", marks=pytest.mark.long),
-        pytest.param(("valkey", "8.1"), ("valkey", "9.1"), id="valkey-8.1-to-9.1"),
+        pytest.param(("valkey", "8.1"), ("valkey", "9.1"), id="valkey-8.1-to-9.1", marks=pytest.mark.long),
     ],
 )
 def test_an_upgrade_loses_nothing_and_is_not_taken_back(
@@ -149,6 +149,7 @@ def test_an_upgrade_loses_nothing_and_is_not_taken_back(
         assert len(watch.stopped) == 6
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("kept", "copies"), [({"appendonly": "yes"}, 6), ({"appendonly": "no", "save": "3600 1"}, 0)])
 def test_the_plan_counts_the_full_copies_that_restarted_servers_take(
     tmp_path: Path, kept: dict[str, str], copies: int

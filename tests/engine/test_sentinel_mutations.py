@@ -129,6 +129,7 @@ def test_a_sentinel_at_a_wrong_address_is_found_and_the_hint_repairs_it(whole: M
     await_clean(whole)
 
 
+@pytest.mark.long
 def test_a_replica_at_a_wrong_address_is_found_and_the_hint_repairs_it(whole: Machine) -> None:
     """Sentinels that are reset know it only there, so their counts are right."""
     await_clean(whole)

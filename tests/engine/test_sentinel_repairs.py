@@ -55,6 +55,7 @@ def assert_whole(machine: Machine) -> None:
     assert machine.planned() == ""
 
 
+@pytest.mark.long
 @releases("valkey-9.1")
 def test_a_deadlock_without_a_primary_is_ended(machine: Machine) -> None:
     form(machine)
@@ -191,7 +192,8 @@ def let_primary_leave(machine: Machine) -> None:
     machine.start()
 
 
-@releases("valkey-9.1", long=("redis-7.0",))
+@pytest.mark.long
+@releases("valkey-9.1", "redis-7.0")
 def test_the_host_of_the_primary_is_replaced_under_a_writer(machine: Machine) -> None:
     old = machine.at(machine.ports[0])
     let_primary_leave(machine)

@@ -111,6 +111,7 @@ def test_a_new_engine_and_new_settings_reach_all_under_a_writer(machine: Machine
     assert machine.deploy()["changed"] == "False"
 
 
+@pytest.mark.long
 @releases("valkey-9.1")
 def test_replicas_and_sentinels_are_added_and_removed(machine: Machine) -> None:
     three, five = machine.ports, [*machine.ports, machine.ports[-1] + 1, machine.ports[-1] + 2]

@@ -9,13 +9,14 @@ from pathlib import Path
 import pytest
 from tests.kit.certificates import Authority
 from tests.kit.encrypted import BOTH, PLAIN, TLS, encrypted
-from tests.kit.releases import newest_valkey
+from tests.kit.releases import each_release
 from tests.kit.transports import Death
 
 pytestmark = pytest.mark.engine
 
 
-@newest_valkey
+@pytest.mark.long
+@each_release
 def test_clients_notice_no_change_to_tls_and_back(tmp_path: Path, binary: Path) -> None:
     """Those without TLS work until their port closes, and those with TLS from the first deploy on."""
     with encrypted(tmp_path, binary) as cluster:
@@ -35,7 +36,7 @@ def test_clients_notice_no_change_to_tls_and_back(tmp_path: Path, binary: Path) 
         assert pids == [server.process.pid for server in cluster.made.servers if server.process]
 
 
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(n, marks=pytest.mark.long) for n in (2, 3, 4))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.long) for n in (1, 2, 3, 4))])
 def test_a_killed_change_is_finished_by_the_next_run(tmp_path: Path, seed: int) -> None:
     """Ten kills in all. Each server gets four changes on the way to TLS, and three on the way back."""
     chance = random.Random(seed)
@@ -52,7 +53,8 @@ def test_a_killed_change_is_finished_by_the_next_run(tmp_path: Path, seed: int) 
             cluster.assert_served()
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in (2, 3, 4))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_a_killed_change_of_the_ca_is_finished_by_the_next_run(tmp_path: Path, seed: int) -> None:
     """Each of its three deploys is killed once. A client that trusts both CAs keeps writing."""
     with encrypted(tmp_path) as cluster:

@@ -10,7 +10,7 @@ from tests.faults import engines, sandbox
 from tests.kit.environments import ROOT
 from tests.kit.releases import Missing
 
-pytestmark = [pytest.mark.engine, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(1800)]
 PATIENT = "--node-timeout 30"
 """No server is taken for dead because the machine is busy."""
 
@@ -33,7 +33,6 @@ def test_a_killed_resharding_and_a_crashed_primary_lose_nothing(tmp_path):
     assert (code, output.count("writes confirmed")) == (0, 2), output
 
 
-@pytest.mark.long
 def test_it_finds_replicas_that_write_to_the_wrong_database_after_atomic_moves(tmp_path):
     options = f"--seed 1 --rounds 1 --change grow --fault none --databases 4 {PATIENT}"
     code, output = search(tmp_path, f"{options} --without database-rule")
@@ -43,7 +42,6 @@ def test_it_finds_replicas_that_write_to_the_wrong_database_after_atomic_moves(t
     assert len([*kept.glob("live/base/log/faults/*.log")]) == 8
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 @pytest.mark.parametrize("engine", engines.ENGINES)
 def test_it_finds_the_loss_that_the_guard_prevents(tmp_path, engine, mode):

@@ -68,6 +68,7 @@ def forbidden(command: str, server: redis.Redis) -> Iterator[None]:
         server.execute_command("ACL", "SETUSER", "default", "+@all")
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("site")
 def test_a_damaged_backup() -> None:
     bad = Path(shutil.copytree(sets()[0], "sets/bad"))
@@ -76,6 +77,7 @@ def test_a_damaged_backup() -> None:
     assert "12 keys" in succeeds(chosen(listing, bad))
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("site")
 @pytest.mark.parametrize("given", ["sets/half", "sets"])
 def test_a_folder_that_is_no_backup(given: str) -> None:
@@ -104,6 +106,7 @@ def test_a_backup_with_a_file_of_somebody_else() -> None:
     assert not old.exists()
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("site")
 def test_a_backup_without_a_signature() -> None:
     (unsigned,) = sets()
@@ -142,6 +145,7 @@ def test_a_cluster_that_changes_during_backups(site: Site) -> None:
     assert len(sets()) == 2
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("site")
 def test_an_old_backup() -> None:
     (folder,) = sets()
@@ -176,6 +180,7 @@ def broken_off(site: Site, line: str = RESTORE) -> str:
         return prints(line)
 
 
+@pytest.mark.long
 def test_a_restore_that_failed_is_finished_before_the_next_backup(site: Site) -> None:
     status = prints(advised("restore-failed", broken_off(site), "shardwright"))
     assert (status.count(" primary "), "[restore-unfinished]" in status) == (3, True), status

@@ -17,7 +17,7 @@ from tests.kit.hints import DEPLOY, VERIFY, Project, advised
 from tests.kit.oom_killer import limited
 from tests.kit.ports import block
 
-pytestmark = [pytest.mark.engine, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(300)]
 MIB = 1 << 20
 CODES = {"shard-oversized", "key-too-large", "key-sizes-sampled", "key-sizes-fit", "fork-lacks-memory"}
 SETTINGS = "settings: {maxmemory: 96mb, proto-max-bulk-len: 20mb}"

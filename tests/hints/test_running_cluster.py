@@ -113,7 +113,7 @@ def keys_are_gone(project: Project) -> bool:
 
 
 BUFFERS, LISTS = "client-output-buffer-limit", "list-max-listpack-size"
-QUICK = {
+CASES = {
     "stopped server": Case("node-silent", stop_a_replica, VERIFY, "shardwright", Project.all_answer),
     "declared setting": Case(
         "drift-setting", set_live("appendfsync", "no"), DRIFT, "shardwright", as_before("appendfsync")
@@ -121,8 +121,6 @@ QUICK = {
     "setting of several words": Case(
         "drift-setting-undeclared", set_live(BUFFERS, "pubsub 1mb 1mb 1"), DRIFT, "shardwright", as_before(BUFFERS)
     ),
-}
-SLOW = {
     "setting that is empty": Case(
         "drift-setting-undeclared",
         set_live("notify-keyspace-events", "Ex"),
@@ -227,6 +225,7 @@ def project(deployed: Project) -> Project:
     return deployed
 
 
-@pytest.mark.parametrize("name", [*QUICK, *(pytest.param(name, marks=pytest.mark.long) for name in SLOW)])
+@pytest.mark.long
+@pytest.mark.parametrize("name", CASES)
 def test_typing_the_hint_ends_the_problem(project: Project, name: str) -> None:
-    (QUICK | SLOW)[name].follow(project)
+    CASES[name].follow(project)

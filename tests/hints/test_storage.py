@@ -16,7 +16,7 @@ from tests.kit.local_cluster import claimed
 
 from shardwright.frontends.cli import main
 
-pytestmark = [pytest.mark.engine, pytest.mark.long]
+pytestmark = [pytest.mark.engine]
 CHECK = "shardwright storage check ."
 
 
@@ -45,6 +45,7 @@ def installed(program: str) -> str:
     return shutil.which(program) or pytest.skip(f"{program} is not installed")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("broken", "command", "shows", "mended"),
     [
@@ -72,6 +73,7 @@ def test_with_coreutils_the_writes_are_timed() -> None:
     assert (" ms " in said, "[storage-not-timed]" in said) == (True, False), said
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("data")
 def test_a_disk_that_is_too_slow_for_each_write_is_fit_for_one_sync_a_second() -> None:
     slow = f"{installed('strace')} -o /dev/null -e trace=fsync -e inject=fsync:delay_enter=25000 {installed('dd')}"

@@ -178,6 +178,7 @@ class TestOneAfterTheOther:
         assert result.changed_nothing, result
         assert "16,384 of 16,384 slots served" in result.out
 
+    @pytest.mark.long
     def test_a_play_is_refused_before_it_writes_while_a_deploy_is_at_work_and_the_other_way_round(
         self, pair: Pair
     ) -> None:
@@ -190,6 +191,7 @@ class TestOneAfterTheOther:
         deploy = pair.pyinfra.start()
         wait_for(lambda: is_locked(host, "deploy-trial"), "the deploy has the lock")
         explained(pair.ansible.play(), "locked", f"pid {deploy.pid}")
+        assert last_record(pair.ansible)["verdict"] == "refused"
         pair.pyinfra.end_runs()
         wait_for(lambda: not is_locked(host, "deploy-trial"), "the lock is free")
 
@@ -224,7 +226,7 @@ class TestOneAfterTheOther:
     def test_the_record_says_what_was_done(self, pair: Pair) -> None:
         lines = (pair.ansible.directory / "reports" / "ledger.jsonl").read_text().splitlines()
         records = [json.loads(line)["run"] for line in lines]
-        assert [r["verdict"] for r in records] == ["proved", "proved", "refused", "proved"]
+        assert [r["verdict"] for r in records if r["verdict"] != "refused"] == ["proved"] * 3
         assert any("start node:6379" in str(r) for r in records[:1])
 
     @pytest.mark.long
@@ -253,6 +255,7 @@ class TestOneAfterTheOther:
         assert json.loads(last)["run"]["verdict"] != "proved"
         pair.by_pyinfra.exec("systemctl start shardwright-trial@6381")
 
+    @pytest.mark.long
     def test_a_harmful_setting_reaches_no_file_whichever_roles_run(self, pair: Pair) -> None:
         asked = "cat /etc/shardwright/trial/63[0-9][0-9].conf"
         before, text = pair.by_pyinfra.exec(asked).stdout, (pair.ansible.directory / "cluster.yml").read_text()

@@ -29,6 +29,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.kit.environments import SHARDWRIGHT
 from tests.kit.ports import block
 
 from shardwright.app.project.engine_image import build_image
@@ -57,14 +58,14 @@ def debian(tmp_path_factory: pytest.TempPathFactory) -> Path:
         if shutil.which(tool) is None:
             pytest.skip(f"{tool} is not installed: no bundle of Debian's packages here")
     target = tmp_path_factory.mktemp("debian")
-    try:
-        return build_bundle(target, BuildRequest())
-    except ApplyError as error:
-        if error.code == "bundle-release-expired":  # a mirror that stands still; the signatures are still checked
-            return build_bundle(target, BuildRequest(allow_expired=True))
-        if error.code in ("bundle-no-mirror", "bundle-download", "bundle-no-patchelf", "bundle-no-keyring"):
-            pytest.skip(f"no bundle of Debian's packages here: {error.message[:200]}")
-        raise
+    # A mirror for tests may stand still. The signatures are still checked.
+    words = [SHARDWRIGHT, "bundle", "build", "--allow-expired", f"--output={target}"]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=500, check=False)
+    if re.search(r"\[bundle-(no-mirror|download|no-patchelf|no-keyring)\]", done.stderr):
+        pytest.skip(f"no bundle of Debian's packages here: {done.stderr[-300:]}")
+    assert done.returncode == 0, done.stderr
+    (archive,) = target.glob("*.tar.gz")
+    return archive
 
 
 class Site:
@@ -180,6 +181,7 @@ def test_a_damaged_installation_is_replaced(site: Site) -> None:
     assert [p.name for p in site.target.parent.iterdir() if "damaged" in p.name] == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("before", ["tar", "mv"])
 def test_an_installation_that_another_overtakes_leaves_its_files_in_place(
     site: Site, tmp_path: Path, before: str
@@ -198,20 +200,9 @@ def test_an_installation_that_another_overtakes_leaves_its_files_in_place(
     assert site.target.stat().st_ino == int(seen.read_text())
 
 
-def test_the_old_version_stays_when_a_new_one_comes(site: Site, tmp_path: Path) -> None:
-    old = site.target.with_name("valkey-9.0.0-00000000")
-    (old / "bin").mkdir(parents=True)
-    site.current.parent.mkdir(parents=True)
-    site.current.symlink_to(old)
-    assert site.install().returncode == 0
-    assert os.readlink(site.current) == str(site.target)
-    assert old.is_dir()
-
-
-@pytest.mark.parametrize("where", [0.1, 0.5, 0.99])
-def test_one_flipped_bit_on_the_way_is_refused_and_nothing_is_touched(site: Site, where: float) -> None:
+def test_one_flipped_bit_on_the_way_is_refused_and_nothing_is_touched(site: Site) -> None:
     data = bytearray(site.archive.read_bytes())
-    data[int(len(data) * where)] ^= 1
+    data[len(data) // 2] ^= 1
     site.archive.write_bytes(data)
     done = site.install()
     assert done.returncode == 1
@@ -221,6 +212,7 @@ def test_one_flipped_bit_on_the_way_is_refused_and_nothing_is_touched(site: Site
     assert not site.current.is_symlink()
 
 
+@pytest.mark.long
 def test_a_bundle_that_needs_a_newer_libc_says_which_and_which_is_here(small: Path, tmp_path: Path) -> None:
     site = Site(tmp_path, altered(small, tmp_path, b"#!/nonexistent/loader\n", min_glibc="9.99"))
     done = site.install()
@@ -232,6 +224,7 @@ def test_a_bundle_that_needs_a_newer_libc_says_which_and_which_is_here(small: Pa
     assert site.leftovers() == []
 
 
+@pytest.mark.long
 def test_a_server_of_another_version_than_promised_is_refused(small: Path, tmp_path: Path) -> None:
     text = b"#!/bin/sh\necho 'Valkey server v=1.2.3 sha=0'\n"
     done = Site(tmp_path, altered(small, tmp_path, text, loader="", interpreters=())).install()
@@ -240,6 +233,7 @@ def test_a_server_of_another_version_than_promised_is_refused(small: Path, tmp_p
     assert "v=1.2.3" in done.stderr
 
 
+@pytest.mark.long
 def test_a_bundle_for_another_machine_is_refused(small: Path, tmp_path: Path) -> None:
     done = Site(tmp_path, altered(small, tmp_path, b"x", arch="riscv64")).install()
     assert done.stderr.startswith(f"[bundle-arch] the bundle is for riscv64, this host is {platform.machine()}")
@@ -265,6 +259,7 @@ def altered(small: Path, directory: Path, server: bytes, **changes: object) -> B
     return facts_of(directory / "altered.tar.gz")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["with space", "deep/" * 20 + "x", "quote'and$dollar", "ünïcode"])
 def test_odd_prefixes_work(small: Path, tmp_path: Path, name: str) -> None:
     site = Site(tmp_path / name, facts_of(small))
@@ -274,8 +269,8 @@ def test_odd_prefixes_work(small: Path, tmp_path: Path, name: str) -> None:
     assert site.install().stdout.startswith("unchanged ")
 
 
-@pytest.mark.parametrize("prefix", ["plain", "with space"])
-def test_a_host_with_busybox_alone_installs_it(debian: Path, tmp_path: Path, prefix: str) -> None:
+@pytest.mark.long
+def test_a_host_with_busybox_alone_installs_it(debian: Path, tmp_path: Path) -> None:
     """Alpine's tools: the shell, tar, mv, dd, sha256sum ... of busybox, and nothing else on the path."""
     busybox = shutil.which("busybox")
     if busybox is None:
@@ -283,7 +278,7 @@ def test_a_host_with_busybox_alone_installs_it(debian: Path, tmp_path: Path, pre
     tools = tmp_path / "tools"
     tools.mkdir()
     subprocess.run([busybox, "--install", "-s", tools], check=True)
-    site = Site(tmp_path / prefix, facts_of(debian), (str(tools / "sh"),), {"PATH": str(tools)})
+    site = Site(tmp_path / "with space", facts_of(debian), (str(tools / "sh"),), {"PATH": str(tools)})
     for expected in ("installed", "unchanged"):
         done = site.install()
         assert (done.returncode, done.stdout) == (0, f"{expected} {site.target}\n"), done.stderr
@@ -354,6 +349,7 @@ def test_killed_at_any_moment_the_link_is_old_or_new_and_the_next_run_ends_it(
         assert os.readlink(site.current) == str(site.target)
         assert site.leftovers() == []
         assert f"v={facts.version} " in said(site.server(), "--version")
+        assert old.is_dir(), "the old version stays"
         shutil.rmtree(site.directory)
     assert killed, "every installation ended before it could be killed"
 

@@ -9,7 +9,7 @@ from tests.kit.environments import CANARY
 from tests.kit.lab import Lab
 from tests.kit.lab_cluster import Deployed
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(600)]
 
 
 def test_commands_reach_servers_through_ssh(lab: Lab, tmp_path: Path) -> None:

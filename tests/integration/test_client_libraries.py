@@ -13,7 +13,7 @@ from functools import cache
 
 import pytest
 import redis
-from tests.kit.clients import LIBRARIES, program
+from tests.kit.clients import IN_EVERY_RUN, LIBRARIES, program
 from tests.kit.environments import CANARY, NEXT
 from tests.kit.local_cluster import Local, claimed
 from tests.kit.waiting import wait_for
@@ -28,7 +28,6 @@ users:
 """
 KEYS = ("a", "b", "c")
 """One for each of three shards."""
-ALWAYS = ("redis-py", "ioredis")
 
 
 class Deployment:
@@ -99,7 +98,10 @@ class Deployment:
 
 
 SHAPES = [
-    pytest.param((mode, tls), id=mode + "-tls" * tls) for tls in (False, True) for mode in ("cluster", "sentinel")
+    pytest.param(("cluster", False), id="cluster"),
+    pytest.param(("sentinel", False), id="sentinel", marks=pytest.mark.long),
+    pytest.param(("cluster", True), id="cluster-tls", marks=pytest.mark.long),
+    pytest.param(("sentinel", True), id="sentinel-tls"),
 ]
 without_tls = pytest.mark.parametrize("deployed", SHAPES[:2], indirect=True)
 
@@ -115,7 +117,7 @@ def deployed(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 @pytest.mark.timeout(1200)  # the first run installs the library
 @pytest.mark.parametrize(
-    "library", [pytest.param(name, marks=[pytest.mark.long] * (name not in ALWAYS)) for name in LIBRARIES]
+    "library", [pytest.param(name, marks=[pytest.mark.long] * (name not in IN_EVERY_RUN)) for name in LIBRARIES]
 )
 def test_a_library_works_with_its_defaults_and_no_command_is_refused(deployed: Deployment, library: str) -> None:
     command = program(library)
@@ -129,6 +131,7 @@ def test_a_library_works_with_its_defaults_and_no_command_is_refused(deployed: D
     assert deployed.refused() == set()
 
 
+@pytest.mark.long
 @without_tls
 def test_verify_and_drift_warn_of_an_attached_monitor(deployed: Deployment) -> None:
     port = deployed.servers[1]
@@ -140,6 +143,7 @@ def test_verify_and_drift_warn_of_an_attached_monitor(deployed: Deployment) -> N
         assert not [client for client in deployed.at(port).client_list() if "O" in client["flags"]]
 
 
+@pytest.mark.long
 @without_tls
 def test_a_deploy_gives_narrower_rules_and_those_that_0_2_0_lacked_without_a_restart(deployed: Deployment) -> None:
     local, ports = deployed.local, (*deployed.servers, *deployed.sentinels)

@@ -96,6 +96,7 @@ class Watched:
         self.local, self.source, self.backups = local, source, backups
         self.servers = {port: client(port) for port in ports}
         targets = json.loads((local.directory / f"monitoring/targets/{local.name}.json").read_text())
+        assert json.loads(local.shardwright("targets", ".").out) == targets
         labels = {target["targets"][0]: target["labels"] for target in targets}
         self.shards = {port: labels[instance(port)]["shard"] for port in ports}
         until(lambda: len(source.ask("query", {"query": "redis_up == 1"})["result"]), len(targets))

@@ -11,7 +11,7 @@ from tests.kit.environments import CANARY
 from tests.kit.lab import Lab
 from tests.kit.lab_cluster import Deployed
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(600)]
 
 UNIT = "shardwright-trial@6379"
 

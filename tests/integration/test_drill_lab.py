@@ -61,6 +61,7 @@ def left(host: LabHost) -> str:
     return host.exec(f"{rules}; {rest}; true").stdout.strip()
 
 
+@pytest.mark.long
 def test_a_lost_host_is_failed_over_and_comes_back(cluster: Deployed) -> None:
     one, other = cluster.hosts[0], cluster.hosts[1]
     pid = one.exec("systemctl show -p MainPID --value shardwright-trial@6379").stdout.strip()
@@ -124,6 +125,7 @@ def test_a_zone_is_cut_off_by_whatever_its_hosts_have(cluster: Deployed) -> None
     assert pids == [h.exec("systemctl show -p MainPID --value shardwright-trial@6379").stdout for h in cluster.hosts]
 
 
+@pytest.mark.long
 def test_a_host_without_a_firewall_tool_is_refused_and_not_changed(cluster: Deployed) -> None:
     done = cluster.run("drill", "--data", "confirm_drill=trial", "--data", "drill=zone", "--data", "drill_target=b")
     assert done.code == 5, done
@@ -153,6 +155,7 @@ def test_two_primaries_in_one_zone_are_parted_as_the_hint_says(cluster: Deployed
     assert (done.proved, zones()) == (True, ["a", "b", "c"]), done
 
 
+@pytest.mark.long
 def test_a_cut_ends_by_itself_if_the_drill_is_killed(cluster: Deployed, tmp_path: Path) -> None:
     one, other = cluster.hosts[0], cluster.hosts[1]
     values = {"NAME": "trial", "KIND": "zone", "SECONDS": "3", "PORTS": "6379 16379", "MATES": "", "MANAGER": "systemd"}

@@ -92,6 +92,7 @@ def test_drills_end_with_everything_as_it_was(local: Local) -> None:
     assert not [p for p in Path("/proc").glob("[0-9]*/cmdline") if timer in contents(p)], "no timer is left"
 
 
+@pytest.mark.long
 def test_an_interrupted_drill_repairs_the_fault_before_it_ends(local: Local) -> None:
     process = local.start("drill", "--data", f"confirm_drill={local.name}")
     read_until(process, "lose the server")

@@ -203,6 +203,7 @@ def test_the_server_shows_values_as_we_compare_them(server: str, known: tuple[En
     assert shown["repl-backlog-size"] == "2000000"
 
 
+@pytest.mark.long
 def test_the_table_is_what_this_server_says(server: str, known: tuple[Engine, Version]) -> None:
     engine, version = known
     script = [sys.executable, REPOSITORY / "scripts/engine-directives", "--server", server]

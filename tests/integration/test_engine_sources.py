@@ -44,6 +44,7 @@ def assert_deploys_once(deployment):
     assert second.changed_nothing, second
 
 
+@pytest.mark.long
 @pytest.mark.engine
 def test_a_replaced_program_is_rolled_out_and_an_older_one_is_refused(local):
     old, new = release_or_skip("redis", "7.0"), release_or_skip("redis", "8.8")

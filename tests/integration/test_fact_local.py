@@ -102,7 +102,8 @@ def lost(members):
     return [member["port"] for member in members if not member["up"]]
 
 
-@pytest.mark.parametrize("form", [FORMS[0], pytest.param(FORMS[1], marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("form", FORMS)
 def test_a_cluster_from_healthy_to_down(tmp_path, form):
     with deployed(tmp_path, form) as site:
         ports = site.local.ports
@@ -165,7 +166,7 @@ def has_failed_over(client, heir):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("form", [pytest.param(FORMS[0], marks=pytest.mark.long), FORMS[1]])
+@pytest.mark.parametrize("form", FORMS)
 def test_sentinels_before_and_after_a_failover(tmp_path, form):
     with deployed(tmp_path, form, sentinels=True) as site:
         ports = site.local.ports

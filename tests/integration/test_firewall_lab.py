@@ -13,7 +13,7 @@ from tests.kit.environments import CANARY, ROOT, Result
 from tests.kit.lab import Lab, LabHost
 from tests.kit.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(1800)]
 
 INSTALL = "apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends"
 FIREWALLD = (
@@ -140,7 +140,6 @@ def test_one_server_behind_ufw(lab: Lab, tmp_path: Path) -> None:
     assert (host.exec("ufw status verbose").stdout, traces([host])) == (before, "")
 
 
-@pytest.mark.long
 def test_rules_are_made_kept_repaired_and_removed(lab: Lab, tmp_path: Path) -> None:
     *members, stranger = prepared(lab)
     firewalld, ufw, plain = members
@@ -186,7 +185,6 @@ def test_rules_are_made_kept_repaired_and_removed(lab: Lab, tmp_path: Path) -> N
     assert traces(members) == ""
 
 
-@pytest.mark.long
 def test_rules_survive_a_reboot_and_go_with_the_field(lab: Lab, tmp_path: Path) -> None:
     *members, stranger = prepared(lab)
     firewalld, ufw, plain = members
@@ -217,7 +215,6 @@ def test_rules_survive_a_reboot_and_go_with_the_field(lab: Lab, tmp_path: Path) 
     assert traces(members) == ""
 
 
-@pytest.mark.long
 def test_a_host_is_replaced_beside_another_cluster_with_tls(lab: Lab, tmp_path: Path) -> None:
     firewalld, ufw, old, new = prepared(lab)
     first = [firewalld, ufw, old]
@@ -252,7 +249,6 @@ def test_a_host_is_replaced_beside_another_cluster_with_tls(lab: Lab, tmp_path: 
     assert not any(f"{port}" in "".join(their_rules(first)).replace("17000", "") for port in (7000, BUS))
 
 
-@pytest.mark.long
 def test_ansible_opens_sentinels_proxies_and_exporters(lab: Lab, tmp_path: Path) -> None:
     *members, stranger = prepared(lab)
     before = their_rules(members)

@@ -19,7 +19,7 @@ from tests.kit.hints import advised
 from tests.kit.lab import Lab
 from tests.kit.ports import block
 
-pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]  # pip fetches all dependencies
+pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(600)]  # pip fetches all dependencies
 PASSWORD = "correct horse battery staple, and more"
 PYINFRA = """
 caches = [(f"c{n}", {"ssh_hostname": f"10.0.0.{n}", "ssh_user": "ops", "zone": "abc"[n % 3]}) for n in range(1, 7)]
@@ -167,7 +167,6 @@ def test_the_wheel_writes_the_dashboards(me: Newcomer) -> None:
     assert code == 0, said
 
 
-@pytest.mark.long
 def test_the_wheel_builds_an_image(me: Newcomer) -> None:
     if not shutil.which("busybox", path="/usr/bin:/bin"):
         pytest.skip("the image needs busybox")

@@ -44,7 +44,7 @@ def sudo_calls(host: LabHost) -> int:
     return int(said.strip() or 0)
 
 
-@pytest.mark.parametrize("name", [pytest.param(n, marks=[pytest.mark.long] * (n == "valkey")) for n in ENGINES])
+@pytest.mark.parametrize("name", [pytest.param(n, marks=[pytest.mark.long] * (n != "bundled")) for n in ENGINES])
 def test_each_engine_from_bare_hosts(lab: Lab, tmp_path: Path, name: str) -> None:
     engine, more, version = ENGINES[name]
     secret = tmp_path / "metrics.secret"
@@ -119,6 +119,7 @@ def test_a_host_that_is_down_stops_the_run_before_any_change(lab: Lab, three: De
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_a_host_with_another_key_is_refused(lab: Lab, three: Deployed) -> None:
     lab.reset("h2", rekey=True)
     result = three.run()
@@ -160,6 +161,7 @@ def test_a_user_without_sudo_is_told_the_rule(three: Deployed) -> None:
     assert three.untouched()
 
 
+@pytest.mark.long
 def test_hosts_that_are_mixed_up_are_told_before_anything_is_written(three: Deployed) -> None:
     """The ways into two hosts are exchanged: what would be made there would be marked as the other's for good."""
     one, two, _ = three.hosts
@@ -192,6 +194,7 @@ def test_a_limit_that_matches_no_host_is_no_green_run(three: Deployed) -> None:
     assert three.untouched()
 
 
+@pytest.mark.long
 def test_a_removal_leaves_no_server_without_its_unit_and_takes_no_user_that_was_there(three: Deployed) -> None:
     three.hosts[0].exec(["useradd", "--system", "svc"])
     spec = three.spec("bundled", "user: svc")
@@ -214,6 +217,7 @@ def test_a_removal_leaves_no_server_without_its_unit_and_takes_no_user_that_was_
     assert "kernel values stay until the next boot: vm.overcommit_memory 1" in most.out
 
 
+@pytest.mark.long
 def test_a_full_disk_is_named_and_repaired(lab: Lab, three: Deployed) -> None:
     lab.faults.mount_disk(three.hosts[1], "/var/lib/shardwright", 256)
     lab.faults.fill_disk(three.hosts[1], "/var/lib/shardwright", 240)
@@ -245,6 +249,7 @@ def test_a_file_that_cannot_be_replaced_stops_all_at_the_barrier(three: Deployed
     assert three.run().proved
 
 
+@pytest.mark.long
 def test_ssh_that_dies_in_the_middle_ends_the_run_in_time(lab: Lab, three: Deployed) -> None:
     process = three.start()
     assert process.stderr is not None
@@ -282,6 +287,7 @@ class TestPackages:
         lab.faults.release_apt_lock(redis.hosts[1])
         assert redis.run().proved
 
+    @pytest.mark.long
     def test_killed_while_apt_works_and_run_again(self, redis: Deployed) -> None:
         process = redis.start()
         assert process.stderr is not None
@@ -341,6 +347,7 @@ class TestPackages:
         redis.write(redis.spec("{product: redis, suite: bookworm-nowhere}"))
         explained(redis.run(), 4, "suite-missing", "bookworm-nowhere", "/etc/apt/sources.list")
 
+    @pytest.mark.long
     def test_a_running_service_of_the_distribution_is_left_alone(self, redis: Deployed) -> None:
         host = redis.hosts[2]
         host.exec(["sh", "-c", "apt-get -q update && DEBIAN_FRONTEND=noninteractive apt-get -qy install redis-server"])
@@ -380,17 +387,6 @@ def repository(host: LabHost, packages: str, more: str = "X-More: none") -> None
         "echo 'deb [trusted=yes] file:/srv/own ./' >/etc/apt/sources.list.d/own.list; apt-get -q update"
     )
     host.exec(["sh", "-c", script])
-
-
-def test_the_files_of_a_host_say_nothing_to_its_other_users(three: Deployed) -> None:
-    assert three.run().proved
-    search = "grep -rl --exclude-dir=proc --exclude-dir=sys 'can4r[y]-' / 2>/dev/null; true"
-    for host in three.hosts:
-        holders = host.exec(["sh", "-c", search], timeout=120).stdout.split()
-        assert holders == ["/etc/shardwright/trial/6379.conf"]
-        mode = host.exec(["stat", "-c", "%a %U %G", holders[0]]).stdout.split()
-        assert mode == ["640", "root", "shardwright"]
-        assert "Permission denied" in host.ssh(f"cat {holders[0]}", check=False).stderr
 
 
 @pytest.mark.long
@@ -456,6 +452,7 @@ def test_logins_that_greet_use_csh_and_allow_one_session(three: Deployed) -> Non
     explained(three.run("verify"), 3, "session-refused", "h3 (", "MaxSessions 10")
 
 
+@pytest.mark.long
 def test_damaged_data_is_named_with_the_servers_words_and_left_alone(three: Deployed) -> None:
     assert three.run().proved
     host, unit, data = three.hosts[1], "shardwright-trial@6379", "/var/lib/shardwright/trial/6379"
@@ -477,7 +474,7 @@ def test_damaged_data_is_named_with_the_servers_words_and_left_alone(three: Depl
     assert three.run().proved
 
 
-def test_storage_is_mounted_before_anything_lies_in_it(three: Deployed) -> None:
+def test_storage_is_mounted_first_and_only_one_private_file_has_the_password(three: Deployed) -> None:
     mounts = "mounts: [{source: tmpfs, target: /var/lib/shardwright, fstype: tmpfs, options: [size=300m, mode=0755]}]"
     three.write(three.spec("bundled", mounts))
     result = three.run()
@@ -488,6 +485,11 @@ def test_storage_is_mounted_before_anything_lies_in_it(three: Deployed) -> None:
         assert host.exec("findmnt -no TARGET -T /var/lib/shardwright/trial/6379/nodes.conf").stdout.strip() == (
             "/var/lib/shardwright"
         )
+        search = "grep -rl --exclude-dir=proc --exclude-dir=sys 'can4r[y]-' / 2>/dev/null; true"
+        holders = host.exec(["sh", "-c", search], timeout=120).stdout.split()
+        assert holders == ["/etc/shardwright/trial/6379.conf"]
+        assert host.exec(["stat", "-c", "%a %U %G", holders[0]]).stdout.split() == ["640", "root", "shardwright"]
+        assert "Permission denied" in host.ssh(f"cat {holders[0]}", check=False).stderr
     assert three.run().changed_nothing
     victim = three.hosts[2]
     victim.exec("systemctl stop shardwright-trial@6379; umount /var/lib/shardwright")

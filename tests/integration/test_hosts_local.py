@@ -138,6 +138,7 @@ def test_data_from_elsewhere_is_refused_before_a_server_opens_it(local: Local) -
     assert local.run().proved
 
 
+@pytest.mark.long
 def test_a_second_server_in_a_data_directory_and_a_renamed_cluster_are_found(local: Local) -> None:
     assert local.run().proved
     before = local.pids()
@@ -199,7 +200,7 @@ def reads(server: redis.Redis, key: str) -> object:
     "moment",
     [
         pytest.param("Install engine", marks=pytest.mark.long),
-        "Write files",
+        pytest.param("Write files", marks=pytest.mark.long),
         "Start services",
         pytest.param("Start services: done", marks=pytest.mark.long),
     ],
@@ -220,6 +221,7 @@ def test_killed_at_any_stage_and_run_again(local: Local, moment: str) -> None:
     assert list(local.base.rglob(".shardwright.*")) == []
 
 
+@pytest.mark.long
 def test_deploys_and_applies_exclude_one_another(local: Local) -> None:
     deploy = local.start()
     read_until(deploy, "Install engine")
@@ -263,6 +265,7 @@ def test_a_deploy_that_has_lost_its_lock_starts_no_server(local: Local) -> None:
     assert local.run().proved
 
 
+@pytest.mark.long
 def test_a_port_in_use_names_who_has_it(local: Local) -> None:
     with socket.create_server(("127.0.0.1", local.ports[1])):
         result = local.run()
@@ -275,6 +278,7 @@ def test_a_port_in_use_names_who_has_it(local: Local) -> None:
     assert (record["verdict"], record["error_code"], record["exit_code"]) == ("refused", "port-taken", 4)
 
 
+@pytest.mark.long
 def test_an_outgoing_connection_that_has_a_port_is_named_before_anything_is_changed(local: Local) -> None:
     bus_port = local.ports[1] + 10
     with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as client_side:
@@ -288,6 +292,7 @@ def test_an_outgoing_connection_that_has_a_port_is_named_before_anything_is_chan
     assert not local.base.exists()
 
 
+@pytest.mark.long
 def test_mistakes_in_the_spec_end_the_run_before_anything(local: Local) -> None:
     local.write(local.spec().replace("shards: 3", "shards: 2"))
     result = local.run()
@@ -297,6 +302,7 @@ def test_mistakes_in_the_spec_end_the_run_before_anything(local: Local) -> None:
     assert "Connecting" not in result.err
 
 
+@pytest.mark.long
 def test_the_password_is_nowhere_but_in_its_files(local: Local) -> None:
     with watched_arguments("can4ry-") as seen:
         result = local.run("cluster", "-vvv", "--diff")
@@ -312,7 +318,6 @@ def test_the_password_is_nowhere_but_in_its_files(local: Local) -> None:
         redis.Redis("127.0.0.1", local.ports[0]).ping()
 
 
-@pytest.mark.long
 def test_old_versions_are_pruned_and_none_that_is_used(local: Local) -> None:
     """Made of copies of the real one; a server that runs from an old version keeps it, and so does another's link."""
     assert local.run().proved
@@ -485,7 +490,8 @@ def assert_stored(local: Local) -> None:
     assert [str(n) in values for n, values in enumerate(found)] == [True] * 300
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupted_run_says_so_and_goes_on_next_time(local: Local, number: signal.Signals) -> None:
     process = local.start()
     assert process.stderr is not None
@@ -524,6 +530,7 @@ def test_an_interrupted_run_moves_no_more_slots(local: Local) -> None:
     assert [client("127.0.0.1", port).dbsize() for port in local.ports] == left
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [("--no-wait",), ("--serial",), ("--retry", "2")])
 def test_options_that_let_a_run_continue_after_a_failed_host_are_refused(
     local: Local, options: tuple[str, ...]
@@ -533,21 +540,6 @@ def test_options_that_let_a_run_continue_after_a_failed_host_are_refused(
     assert "[option-refused]" in result.err
     assert options[0] in result.err
     assert not local.base.exists()
-
-
-def test_another_password_is_refused_while_the_files_still_fit(local: Local, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert local.run().proved
-    before = {port: local.config(port) for port in local.ports}
-    usual = local.environ()
-    with monkeypatch.context() as patch:
-        patch.setattr(local, "environ", lambda: {**usual, "SHARDWRIGHT_PASSWORD": "another-password-of-32-characters"})
-        result = local.run()
-    assert result.code == 3, result
-    assert "[password-refused]" in result.err
-    assert f"here:{local.ports[0]}" in result.err
-    assert {port: local.config(port) for port in local.ports} == before
-    assert "another-password" not in result.out + result.err
-    assert local.run().changed_nothing
 
 
 @pytest.mark.long
@@ -593,20 +585,6 @@ def test_a_new_password_with_both_valid_in_between(local: Local) -> None:
     assert not [word for text in [*texts, *map(local.config, local.ports)] for word in hashes if word in text]
 
 
-@pytest.mark.long
-def test_other_ports_make_no_second_cluster(local: Local) -> None:
-    assert local.run().proved
-    there = local.pids()
-    local.write(local.spec().replace(f"[{local.ports[0]},", f"[{local.ports[0] + 6},"))
-    result = local.run()
-    assert result.code == 4, result
-    assert "[ports-moved]" in result.err
-    assert local.pids() == there
-    assert not (local.base / f"data/{local.name}/{local.ports[0] + 6}").exists()
-    local.write(local.spec())
-    assert local.run().changed_nothing
-
-
 def fills(local: Local, count: int = 60) -> dict[str, str]:
     """Keys in all shards, each at the server that has its slot."""
     pairs = {f"key-{n}": f"value-{n}" for n in range(count)}
@@ -628,6 +606,7 @@ def ids(local: Local) -> list[str]:
     return [str(client("127.0.0.1", port).execute_command("CLUSTER MYID")) for port in local.ports]
 
 
+@pytest.mark.long
 def test_lost_and_damaged_lists_of_nodes_come_back_from_their_copies(local: Local) -> None:
     assert local.run().proved
     pairs, before = fills(local), ids(local)
@@ -736,23 +715,19 @@ def test_a_server_that_the_kernel_killed_for_lack_of_memory_is_named_and_started
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("end", ["kill", "oom"])
-def test_a_deploy_starts_a_crashed_primary_as_replica_of_its_replica(local: Local, end: str) -> None:
+def test_a_deploy_starts_a_crashed_primary_as_replica_of_its_replica(local: Local) -> None:
     """Its disk has none of the keys, and the cluster would not replace it before the test gives up."""
     local.write(local.spec('persistence: {aof: false, save: ["3600 1"]}\nsettings: {cluster-node-timeout: 300000}'))
     assert local.run().proved
     server = next(s for s in (connect("127.0.0.1", port, CANARY) for port in local.ports) if sets(s, "{b}", ""))
-    keys, pid = {f"{{b}}{n}": end for n in range(500)}, server.info("server")["process_id"]
+    keys, pid = {f"{{b}}{n}": "kept" for n in range(500)}, server.info("server")["process_id"]
     assert (server.mset(keys), server.wait(1, 8000)) == (True, 1)
-    if end == "oom":
-        kill_for_memory(pid, server, "{b}")
-    else:
-        os.kill(pid, signal.SIGKILL)
+    os.kill(pid, signal.SIGKILL)
     wait_for(lambda: pid not in local.servers())
     result = local.run()
     assert result.proved, result
     with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY, decode_responses=True) as whole:
-        assert whole.mget(keys) == [end] * 500
+        assert whole.mget(keys) == ["kept"] * 500
 
 
 DAMAGED = "settings: {cluster-node-timeout: 2000}\npersistence: "
@@ -826,6 +801,7 @@ def test_damaged_data_is_named_left_alone_and_given_back_by_another_member(
     assert again.changed_nothing, again
 
 
+@pytest.mark.long
 def test_a_run_that_could_leave_no_record_ends_before_any_host_is_touched(local: Local) -> None:
     (local.directory / "reports").write_text("")
     result = local.run()

@@ -185,6 +185,7 @@ def test_all_that_does_not_fit_is_named_before_the_first_write(cluster: Local, t
     assert not any(primary.execute_command("FUNCTION", "LIST") for primary in servers(cluster))
 
 
+@pytest.mark.long
 def test_a_key_that_a_client_changes_fails_the_import(cluster: Local, tmp_path: Path, monkeypatch) -> None:
     file = file_with(tmp_path, "dump.rdb", {"a": "1", "b": "2", "c": "3", "d": "4"})
     words = ("import", "--from", file, "--server", bundled_binary())
@@ -260,6 +261,7 @@ def test_the_bundled_engine_reads_plain_files_of_redis_8(tmp_path: Path, monkeyp
         says(run(environment, "import", "--from", saved(old, tmp_path / "dump.rdb")), 4, "needs redis 8.8 or newer")
 
 
+@pytest.mark.long
 def test_files_that_are_no_whole_snapshots_are_refused(cluster: Local, tmp_path: Path) -> None:
     good = file_with(tmp_path, "good.rdb", {f"key-{n}": f"value-{n}" for n in range(100)})
     data, bad = good.read_bytes(), tmp_path / "bad"
@@ -317,6 +319,7 @@ def test_one_server_gets_all_databases_and_saves_them(origin: str, engine: str, 
         assert [row[-1].decode() for row in server.execute_command("FUNCTION", "LIST", "WITHCODE")] == [LIBRARY]
 
 
+@pytest.mark.long
 def test_each_kind_of_difference_is_found(tmp_path: Path) -> None:
     last = 2**64 - 1
     harms = {

@@ -61,6 +61,7 @@ def pods(environment: Pods) -> Pods:
     return environment
 
 
+@pytest.mark.long
 def test_an_image_that_no_node_has_and_a_quota_are_named_and_once_corrected_forgotten(environment: Pods) -> None:
     """The volumes are on the disks of the nodes: the next test sees whether those of a shard are apart."""
     environment.kubectl("create", "quota", "small", "--hard=pods=3")
@@ -158,6 +159,7 @@ def test_a_primary_without_data_files_lets_its_replica_take_over_when_all_server
     assert code == 0, said
 
 
+@pytest.mark.long
 def test_a_service_that_leads_nowhere_is_not_proved(pods: Pods) -> None:
     def patch(path: str, value: str) -> None:
         change = json.dumps([{"op": "replace", "path": f"/spec/{path}", "value": value}])
@@ -278,6 +280,7 @@ def test_a_service_that_was_deleted_is_made_again_and_its_pod_is_reached(pods: P
     assert all(f"{address}:6379" in client.execute_command("CLUSTER NODES") for client in pods.clients())
 
 
+@pytest.mark.long
 def test_pods_of_a_dead_node_are_replaced_only_with_consent(pods: Pods) -> None:
     """Its volume is on its disk here, so the new pod waits for the node. Only who may read nodes knows that one is dead."""
     pods.lab.kubectl("create", "clusterrolebinding", "d", "--clusterrole=shardwright", "--serviceaccount=pods:deployer")
@@ -301,6 +304,7 @@ def test_pods_of_a_dead_node_are_replaced_only_with_consent(pods: Pods) -> None:
     assert (process.returncode, pods.whole(), old in pods.uids()) == (0, True, False), said
 
 
+@pytest.mark.long
 def test_volumes_grow_while_their_pods_run(pods: Pods) -> None:
     before, running = pods.written(), pods.uids()
     pods.write(("size: 1Gi", "size: 2Gi"))

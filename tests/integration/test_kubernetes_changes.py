@@ -26,7 +26,7 @@ from tests.kit.sentinel_pods import import_redis_7
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
 ZONES = ("engine:", "spread: zone\nengine:")
 PASSWORD = "password: {env: SHARDWRIGHT_PASSWORD}"
@@ -79,7 +79,6 @@ def sizes(pods: Pods) -> set[tuple[int, int]]:
     return {(int(one["cluster_size"]), int(one["cluster_known_nodes"])) for one in told}
 
 
-@pytest.mark.long
 def test_what_keeps_a_deploy_out_is_named_before_anything_is_written(environment: Pods, tmp_path: Path) -> None:
     with pods_of(environment.lab, tmp_path, environment.image, "kept-out") as pods:
         rules = json.loads(pods.kubectl("get", "role", "shardwright", "--output=jsonpath={.rules}"))
@@ -101,7 +100,6 @@ def test_what_keeps_a_deploy_out_is_named_before_anything_is_written(environment
         assert not [name for name in pods.written() if "cache" in name]
 
 
-@pytest.mark.long
 def test_drift_and_status_say_what_others_did_and_why_a_pod_is_missing(pods: Pods) -> None:
     code, said = pods.run("drift")
     assert code == 0, said
@@ -137,7 +135,6 @@ def test_drift_and_status_say_what_others_did_and_why_a_pod_is_missing(pods: Pod
     assert code == 0, said
 
 
-@pytest.mark.long
 def test_a_setting_and_the_password_change_without_a_restart(pods: Pods) -> None:
     def accepted(password: str) -> int:
         """By how many servers."""
@@ -157,7 +154,6 @@ def test_a_setting_and_the_password_change_without_a_restart(pods: Pods) -> None
     assert (accepted(CANARY), accepted(NEXT), failed, pods.uids()) == (6, 0, [], running)
 
 
-@pytest.mark.long
 def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:
     four = ("engine:", "shards: 4\nengine:")
     pods.write(ZONES, four)
@@ -171,7 +167,6 @@ def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:
     wait_for(lambda: len(pods.uids()) == 6)
 
 
-@pytest.mark.long
 def test_replicas_come_and_go(pods: Pods) -> None:
     with losing_no_write(pods) as failed:
         deploy(pods, ("engine:", "replicas: 2\nengine:"))
@@ -181,7 +176,6 @@ def test_replicas_come_and_go(pods: Pods) -> None:
     wait_for(lambda: len(pods.uids()) == 6)
 
 
-@pytest.mark.long
 def test_a_drain_takes_one_pod_at_a_time_and_no_write_fails(pods: Pods) -> None:
     old = pods.uids()
     with losing_no_write(pods) as failed:
@@ -199,7 +193,6 @@ def test_a_drain_takes_one_pod_at_a_time_and_no_write_fails(pods: Pods) -> None:
     assert (failed, len(old - pods.uids())) == ([], 1)
 
 
-@pytest.mark.long
 def test_redis_7_becomes_valkey_under_a_writer_and_can_not_come_back(environment: Pods, tmp_path: Path) -> None:
     with pods_of(environment.lab, tmp_path, environment.image, "upgrade") as pods:
         older = ((pods.image, import_redis_7(pods)), ("engine: valkey", "engine: redis"))
@@ -214,7 +207,6 @@ def test_redis_7_becomes_valkey_under_a_writer_and_can_not_come_back(environment
         assert (code, pods.written() == before) == (4, True), said
 
 
-@pytest.mark.long
 def test_pyinfra_finishes_what_kubectl_applied_and_ansible_changes_it(environment: Pods, tmp_path: Path) -> None:
     def run(program: str, *words: str) -> str:
         env = {**os.environ, "SHARDWRIGHT_PASSWORD": CANARY, "ANSIBLE_COLLECTIONS_PATH": str(ROOT), "LC_ALL": "C.UTF-8"}
@@ -249,7 +241,6 @@ def test_another_port_is_refused_and_so_is_a_removal_of_keys_that_are_only_in_me
     assert pods.written() == before
 
 
-@pytest.mark.long
 def test_probes_notice_a_replica_without_a_copy_and_a_server_that_hangs(pods: Pods) -> None:
     def probes() -> list[str]:
         script = "for p in live ready; do sh /etc/shardwright/pod.sh $p </dev/null >/dev/null; echo $?; done\n"
@@ -274,7 +265,6 @@ def test_probes_notice_a_replica_without_a_copy_and_a_server_that_hangs(pods: Po
         os.kill(server, signal.SIGCONT)
 
 
-@pytest.mark.long
 def test_a_removed_cluster_comes_back_with_fewer_shards_and_all_keys(environment: Pods, tmp_path: Path) -> None:
     """With another port, it would start empty. The deploys connect to the servers directly."""
     direct, keys = ("  storage:", "  access: direct\n  storage:"), {f"key{n}": str(n) for n in range(200)}
@@ -291,7 +281,6 @@ def test_a_removed_cluster_comes_back_with_fewer_shards_and_all_keys(environment
         assert (sizes(pods), lost_writes(pods.address(), keys), unused(pods)) == ({(3, 6)}, 0, ["4-0", "4-1"])
 
 
-@pytest.mark.long
 def test_refused_objects_and_pods_without_a_place_are_named(environment: Pods, tmp_path: Path) -> None:
     with pods_of(environment.lab, tmp_path, environment.image, "no-place") as pods:
         pods.kubectl("create", "quota", "none", "--hard=services=0")
@@ -307,7 +296,6 @@ def test_refused_objects_and_pods_without_a_place_are_named(environment: Pods, t
         assert (code > 0, "ProvisioningFailed" in said, "storageClassName" in said) == (True, True, True), said
 
 
-@pytest.mark.long
 def test_a_primary_that_missed_its_failover_follows_after_a_removal(environment: Pods, tmp_path: Path) -> None:
     """Both members then claim the slots, and neither knows the new address of the other."""
     with pods_of(environment.lab, tmp_path, environment.image, "rivals") as pods:
@@ -323,7 +311,6 @@ def test_a_primary_that_missed_its_failover_follows_after_a_removal(environment:
         assert (pods.whole(), lost_writes(pods.address(), {"b": "newer"})) == (True, 0)
 
 
-@pytest.mark.long
 def test_an_adopted_cluster_is_healed_after_all_its_pods_got_new_addresses(environment: Pods, tmp_path: Path) -> None:
     keys, home = {f"key{n}": str(n) for n in range(200)}, tmp_path / "taken"
     home.mkdir()

@@ -41,7 +41,6 @@ def slots_of_primaries(pods: Pods) -> list[int]:
     return sorted(counts.values())
 
 
-@pytest.mark.long
 def test_helm_installs_grows_and_keeps_the_data(release: Release) -> None:
     pods, any_user = release.pods, {"podSecurityContext": {"runAsUser": 1000650000}}
     write(pods, 3)

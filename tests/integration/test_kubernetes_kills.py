@@ -1,11 +1,7 @@
-"""A first deploy to Kubernetes, killed before and after each of its effects: the next one always finishes it.
-
-Three kills are in every run, all of them in one with ``--long``.
-"""
+"""A first deploy to Kubernetes, killed before and after each of its effects: the next one always finishes it."""
 
 from __future__ import annotations
 
-import random
 import sys
 from pathlib import Path
 
@@ -15,12 +11,11 @@ from tests.kit.killed_deploy import MOMENTS
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import import_engine, pods_of
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(600)]
 
 MOST = 60
 """A deploy from nothing has 48 effects, and up to 12 more where gossip is helped on."""
 KILLS = [(number, moment) for number in range(1, MOST + 1) for moment in MOMENTS]
-CHOSEN = random.Random(29).sample(KILLS, 1)
 
 
 @pytest.fixture(scope="module")
@@ -30,9 +25,7 @@ def image(kubernetes: KubernetesCluster, tmp_path_factory: pytest.TempPathFactor
     return import_engine(kubernetes.lab, tmp_path_factory.mktemp("image"))
 
 
-@pytest.mark.parametrize(
-    ("number", "moment"), [pytest.param(*kill, marks=() if kill in CHOSEN else pytest.mark.long) for kill in KILLS]
-)
+@pytest.mark.parametrize(("number", "moment"), KILLS)
 def test_the_next_deploy_finishes_one_that_was_killed(
     kubernetes: KubernetesCluster, image: str, tmp_path: Path, number: int, moment: str
 ) -> None:

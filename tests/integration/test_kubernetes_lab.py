@@ -18,7 +18,7 @@ from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster, KubernetesLab
 from tests.kit.kubernetes.node_ssh import ssh_to_nodes
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(300)]
 
 SPEC = """\
 name: cache
@@ -71,9 +71,9 @@ def test_the_bundled_engine_reaches_nodes_by_ssh_and_runs_without_a_registry(
     with redis.RedisCluster(host=address, socket_timeout=10) as client:
         assert client.set("key", "value")
         assert client.cluster_info()["cluster_slots_ok"] == "16384"
+    lab.kubectl("delete", "namespace", "bundled", timeout=300)  # its claims would be a second cluster for other tests
 
 
-@pytest.mark.long
 def test_a_lab_killed_half_made_is_removed_without_a_trace() -> None:
     if reason := KubernetesLab.available():
         pytest.skip(reason)

@@ -37,6 +37,7 @@ def pods(lab, tmp_path_factory):
         yield made
 
 
+@pytest.mark.long
 def test_kubectl_has_the_identity_that_each_case_says(lab, tmp_path):
     found = {}
     with login_site(tmp_path) as site:
@@ -53,6 +54,7 @@ def test_kubectl_has_the_identity_that_each_case_says(lab, tmp_path):
     assert found == {name: case.identity for name, case in CASES.items()}
 
 
+@pytest.mark.long
 def test_an_administrator_has_only_the_rights_of_the_user_in_as(pods):
     def deploy_as(user, source):
         file = pods.directory / "as.kubeconfig"

@@ -118,6 +118,7 @@ def test_a_new_user_gets_from_init_to_a_cluster_that_argo_cd_relabels(kubernetes
         assert lost_writes(pods.address(), KEYS) == 0
 
 
+@pytest.mark.long
 def test_patches_are_merged_as_kubectl_merges_them(kubernetes: KubernetesCluster, image: str) -> None:
     def in_order(value):
         """kubectl puts new items first."""

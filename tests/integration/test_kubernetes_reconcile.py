@@ -83,6 +83,7 @@ class TestOneCluster:
         assert "shardwright_reconcile_proved 1\n" in reconciler.get("/metrics")[1]
         until_healed(reconciler)
 
+    @pytest.mark.long
     def test_a_hazard_needs_a_consent_that_ends_with_its_deploy(self, reconciler):
         pods = reconciler.pods
 
@@ -109,17 +110,6 @@ class TestOneCluster:
         reconciler.start("--allow", re.findall(r"takes-over-fields@\w+", hint)[0])
         reconciler.until_ready()
 
-    def test_a_primary_that_lost_its_volume_is_replaced_and_the_primaries_are_spread_again(self, reconciler):
-        pods = reconciler.pods
-        until_healed(reconciler)
-        victim = with_role(pods, "master")
-        lose_volume(pods, victim)
-        with new_clients(pods) as errors:
-            until_healed(reconciler)
-        assert set(errors) == {None}
-        assert lost_writes(pods.address(), DATA) == 0
-        assert members(pods)[victim]["db0"]["keys"] > 300
-
     def test_the_replicas_of_two_primaries_that_lost_their_volumes_at_once_take_over(self, reconciler):
         """The third primary is no majority, so the servers elect nobody."""
         pods = reconciler.pods
@@ -140,9 +130,11 @@ class TestOneCluster:
         pods = reconciler.pods
         for _ in range(2):
             with new_clients(pods) as errors:
-                lose_volume(pods, with_role(pods, "master"))
+                victim = with_role(pods, "master")
+                lose_volume(pods, victim)
                 until_healed(reconciler)
             assert set(errors) == {None}
+            assert members(pods)[victim]["db0"]["keys"] > 300
         logged = len(reconciler.log.read_text())
         reconciler.until(
             lambda: re.search(r"(?s)could have come back.*Proved", reconciler.log.read_text()[logged:]), "a look"

@@ -20,7 +20,7 @@ from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.waiting import wait_for
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
 SPACE = "platform-team"
 RULES = """\
@@ -101,7 +101,6 @@ def test_a_default_limit_that_is_too_low_is_refused_before_any_change(namespace:
     assert namespace.written().keys() == before.keys()
 
 
-@pytest.mark.long
 def test_an_injected_container_causes_no_restart_and_no_drift(pods: Pods) -> None:
     path = "--output=jsonpath={.items[*].spec.containers[0].name}"
     assert pods.kubectl("get", "pods", path).split() == ["proxy"] * 4
@@ -112,7 +111,6 @@ def test_an_injected_container_causes_no_restart_and_no_drift(pods: Pods) -> Non
     assert code == 0, said
 
 
-@pytest.mark.long
 def test_a_preview_refuses_the_restarts_that_the_deploy_refuses(pods: Pods) -> None:
     """Without replicas, a restart needs a consent."""
 
@@ -131,7 +129,6 @@ def test_a_preview_refuses_the_restarts_that_the_deploy_refuses(pods: Pods) -> N
     assert (refusal("--dry"), refusal(), pods.uids()) == ((0, []), (0, []), before)
 
 
-@pytest.mark.long
 def test_memory_is_judged_on_the_pods_and_a_kill_is_reported_after_the_restart(pods: Pods) -> None:
     name = "cache-shard-1-0"
     with pods.clients()[0] as client, suppress(redis.RedisError):

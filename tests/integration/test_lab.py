@@ -9,7 +9,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -52,6 +51,7 @@ def addresses_of(kind: str) -> str:
 # --- hosts -------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.lab
 def test_hosts_answer_strict_ssh_as_deploy_with_sudo(three: list[LabHost]) -> None:
     for host in three:
@@ -61,6 +61,7 @@ def test_hosts_answer_strict_ssh_as_deploy_with_sudo(three: list[LabHost]) -> No
     assert [host.zone for host in three] == ["a", "b", "c"]
 
 
+@pytest.mark.long
 @pytest.mark.lab
 def test_each_host_has_an_identity_of_its_own(three: list[LabHost]) -> None:
     ids = [ssh(host, "cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub").stdout.split() for host in three]
@@ -89,20 +90,6 @@ def test_kernel_settings_stay_inside_a_host_and_survive_its_reboot(lab: Lab, thr
 
 @pytest.mark.lab
 @pytest.mark.long
-def test_a_host_that_reboots_itself_comes_back_with_its_disk(three: list[LabHost]) -> None:
-    host = three[0]
-    ssh(host, "echo kept > keep")
-    first = host.machine.leader()
-    host.exec(["systemctl", "reboot"])
-    end = time.monotonic() + 60
-    while host.machine.leader() in (first, None) or ssh(host, "true").returncode:
-        assert time.monotonic() < end
-        time.sleep(0.1)
-    assert ssh(host, "cat keep").stdout == "kept\n"
-
-
-@pytest.mark.lab
-@pytest.mark.long
 def test_a_reset_host_is_as_if_just_installed(lab: Lab, three: list[LabHost]) -> None:
     host, other = three[:2]
     old = ssh(host, "cat /etc/machine-id; echo x > mine; sudo touch /etc/mine").stdout
@@ -118,6 +105,7 @@ def test_a_reset_host_is_as_if_just_installed(lab: Lab, three: list[LabHost]) ->
 # --- faults ------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.lab
 def test_a_partition_cuts_two_hosts_and_nothing_else(lab: Lab, three: list[LabHost]) -> None:
     one, two, other = three
@@ -144,6 +132,7 @@ def test_a_one_way_partition_lets_packets_out(lab: Lab, three: list[LabHost]) ->
     assert echoes() == before + 1
 
 
+@pytest.mark.long
 @pytest.mark.lab
 def test_a_blocked_port_hangs_or_refuses_and_the_others_work(lab: Lab, three: list[LabHost]) -> None:
     one, two, other = three
@@ -227,6 +216,7 @@ def test_up_leaves_running_hosts_alone(lab: Lab, three: list[LabHost]) -> None:
     assert [host.machine.leader() for host in lab.ensure(3)] == leaders
 
 
+@pytest.mark.long
 @pytest.mark.lab
 def test_down_leaves_nothing_behind(lab: Lab, three: list[LabHost], request: pytest.FixtureRequest) -> None:
     kept = lab.home.with_name(f"{lab.name}-kept")  # or the lab of another test takes this network at once

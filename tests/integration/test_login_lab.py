@@ -296,6 +296,7 @@ def test_the_host_is_not_blamed_if_pyinfras_own_login_misreads_proxy_jump_none(s
     assert (result.returncode, "fails on  ProxyJump none" in result.stderr) == (3, True), result.stderr
 
 
+@pytest.mark.long
 def test_a_deploy_and_the_other_verbs_use_aliases_a_sudo_password_and_one_lock(site, tmp_path):
     rows = [f"  - {{name: h{n}, address: {h.address}, connect: prod-{n}}}" for n, h in enumerate(site.hosts, 1)]
     spec = [

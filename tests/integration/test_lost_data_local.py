@@ -97,6 +97,7 @@ class TestCluster:
         assert self.found(made) == KEYS
         assert (replica, primary) in self.shards(made)
 
+    @pytest.mark.long
     def test_an_old_snapshot_does_not_stand_in_for_a_deleted_append_only_file(self, made: Local) -> None:
         (primary, replica), *_ = self.shards(made)
         at(primary).save()
@@ -125,6 +126,7 @@ class TestCluster:
         assert self.found(made) == KEYS
         assert made.run().changed_nothing
 
+    @pytest.mark.long
     def test_only_the_shard_without_a_copy_comes_from_the_backup(self, made: Local) -> None:
         """As with two of three hosts reinstalled: one shard loses both members, and another one its primary."""
         lost, (primary, replica), _ = self.shards(made)
@@ -167,6 +169,7 @@ class TestSentinels:
     def copies(self, made: Deployment) -> list[bool]:
         return [at(port).mget([*KEYS]) == [*KEYS.values()] for port in made.ports]
 
+    @pytest.mark.long
     def test_start_after_the_files_of_the_primary_and_a_replica_were_deleted(self, made: Deployment) -> None:
         primary, (emptied, whole) = made.primary(), made.replicas()
         assert made.shardwright(*STOP).code == 0

@@ -14,7 +14,7 @@ from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed
 from tests.kit.modules import build_module, loaded_modules
 
-pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(900)]
 
 KEYS = [f"key-{n}" for n in range(60)]
 SPEC = """\
@@ -122,7 +122,6 @@ def deployment(tmp_path: Path) -> Iterator[Deployment]:
         yield Deployment(local)
 
 
-@pytest.mark.long
 def test_a_server_starts_by_itself_after_a_postponed_removal_of_its_module(deployment: Deployment) -> None:
     deployment.shape(1, "mode: standalone")
     deployment.deploy(deployment.tally)
@@ -140,7 +139,6 @@ def test_a_server_starts_by_itself_after_a_postponed_removal_of_its_module(deplo
     assert (deployment.all_have(), deployment.send("GET", "plain")) == (True, "kept")
 
 
-@pytest.mark.long
 def test_a_lost_file_is_drift_and_data_without_its_module_is_not_called_damaged(deployment: Deployment) -> None:
     deployment.shape(1, "mode: standalone\npersistence: {aof: false}")
     deployment.deploy(deployment.tally)
@@ -185,7 +183,6 @@ def test_keys_of_a_module_survive_growth_and_a_restore(deployment: Deployment) -
     assert deployment.each_key("TALLY.GET") == {105}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_a_module_is_added_changed_and_removed_on_replicas_first(deployment: Deployment, mode: str) -> None:
     deployment.cluster(replicas=1) if mode == "cluster" else deployment.sentinels()
@@ -222,7 +219,6 @@ def test_a_module_is_added_changed_and_removed_on_replicas_first(deployment: Dep
     assert deployment.send("GET", "plain") == "kept"
 
 
-@pytest.mark.long
 def test_what_would_not_load_is_refused(deployment: Deployment) -> None:
     other = str(build_module(deployment.directory / "modules/other.so", "other"))
     deployment.deploy(deployment.tally, other)
@@ -245,7 +241,6 @@ def test_what_would_not_load_is_refused(deployment: Deployment) -> None:
     assert deployment.each_key("TALLY.GET") == {1}
 
 
-@pytest.mark.long
 def test_a_machine_without_the_module_backs_up_but_refuses_to_copy_keys(deployment: Deployment) -> None:
     elsewhere = {"path": deployment.tally, "local": "absent.so"}
     deployment.deploy(elsewhere)
@@ -268,7 +263,6 @@ def test_a_machine_without_the_module_backs_up_but_refuses_to_copy_keys(deployme
     assert deployment.each_key("TALLY.GET") == {1}
 
 
-@pytest.mark.long
 def test_indexes_outside_the_keys_are_not_lost_without_consent(deployment: Deployment) -> None:
     """Our module plays the part of RediSearch 2 or later: it has its name, and reports indexes in the same way."""
     search = {"name": "search", "path": str(build_module(deployment.directory / "search.so", "search", indexes=True))}

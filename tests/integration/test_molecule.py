@@ -19,13 +19,11 @@ See test_ansible_lab.py, test_rebuild_local.py, test_reboot_lab.py, test_nfs_ser
 """
 ROLES = sorted({p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir()} - ELSEWHERE)
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(600)]
 
 
 # In every run, test_ansible_lab.py applies `host` and `cluster` twice, and compares the result with that of pyinfra.
-@pytest.mark.parametrize(
-    "role", [pytest.param(r, marks=[pytest.mark.long] * (r in ("host", "cluster"))) for r in ROLES]
-)
+@pytest.mark.parametrize("role", ROLES)
 def test_scenario(role: str, tmp_path: Path) -> None:
     reason = Lab.available()
     if reason:

@@ -212,6 +212,7 @@ def test_the_second_run_changes_nothing(deployed):
     assert deployed.processes() == before
 
 
+@pytest.mark.long
 def test_the_command_line_reads_the_same_inventory(deployed):
     assert deployed.type("shardwright plan cache.yml").code == 0
     assert deployed.type("shardwright verify cache.yml").proved
@@ -229,6 +230,7 @@ def test_a_plan_fails_as_the_run_does_if_sudo_is_refused(deployed):
     assert plan.code == run.code != 0
 
 
+@pytest.mark.long
 def test_a_cache_host_that_is_down_is_refused_before_any_change(deployed, changed):
     with deployed.without_ssh(deployed.cache[1]):
         plan, run = deployed.type("shardwright plan cache.yml"), deployed.type("pyinfra -y inventory.py deploy.py")

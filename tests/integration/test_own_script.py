@@ -136,6 +136,7 @@ def running(tmp_path_factory):
         yield local
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "exit_code", "code"),
     [
@@ -151,6 +152,7 @@ def test_a_script_with_another_name_refuses_the_same_options(bare, words, exit_c
     assert result.code == exit_code, result
 
 
+@pytest.mark.long
 def test_a_stale_plan_is_not_applied(running):
     before = setting(running, "maxmemory-samples")
     saved = running.shardwright("plan", "cluster.yml", "--out", "reviewed.json")
@@ -163,6 +165,7 @@ def test_a_stale_plan_is_not_applied(running):
         assert result.code == 4, result
 
 
+@pytest.mark.long
 def test_remove_needs_its_consent_under_any_name(running):
     result = pyinfra(running, "teardown.py")
     assert answering(running) == running.ports, result
@@ -170,6 +173,7 @@ def test_remove_needs_its_consent_under_any_name(running):
     assert result.code == 4, result
 
 
+@pytest.mark.long
 def test_the_name_of_another_verb_does_not_choose_that_verb(running):
     shutil.copy(running.directory / "deploy.py", running.directory / "backup.py")
     result = pyinfra(running, "backup.py")
@@ -183,6 +187,7 @@ def test_a_failed_operation_before_ours_fails_the_run(bare):
     assert answering(bare) == []
 
 
+@pytest.mark.long
 def test_a_failed_operation_after_ours_fails_the_run(running):
     result = pyinfra(running, "deploy.py", "app.py")
     assert result.code != 0, result
@@ -237,11 +242,14 @@ server.shell(f"echo {' '.join(cache.urls)} >>changed", _if=cache.did_change)
     assert log.read_text() == " ".join(f"redis://127.0.0.1:{port}" for port in running.ports) + "\n"
 
 
+@pytest.mark.long
 def test_a_dry_run_fails_as_the_run_does_with_a_wrong_password(running):
     wrong = {"SHARDWRIGHT_PASSWORD": CANARY[::-1]}
     dry, run = asking(running, "deploy.py", "--dry", **wrong), pyinfra(running, "deploy.py", inventory=OWN, **wrong)
-    assert error_codes(dry) == error_codes(run) != [], (dry, run)
-    assert dry.code == run.code != 0, (dry, run)
+    assert error_codes(dry) == error_codes(run) == ["password-refused"], (dry, run)
+    assert dry.code == run.code == 3, (dry, run)
+    assert f"here:{running.ports[0]}" in run.err
+    assert CANARY[::-1] not in run.out + run.err
 
 
 def test_a_dry_run_shows_a_harmful_setting_and_needs_its_consent(running):
@@ -252,6 +260,7 @@ def test_a_dry_run_shows_a_harmful_setting_and_needs_its_consent(running):
     assert result.code == 4, result
 
 
+@pytest.mark.long
 def test_a_dry_run_only_warns_of_what_earlier_operations_may_change(bare):
     with socket.create_server(("127.0.0.1", bare.ports[0])):
         alone = asking(bare, "deploy.py", "--dry")
@@ -284,6 +293,7 @@ def test_a_dry_run_only_warns_of_a_backup_that_an_earlier_operation_may_fetch(ba
     assert (error_codes(refused), refused.code != 0) == (["restore-needs-password"], True), refused
 
 
+@pytest.mark.long
 def test_one_backup_is_not_restored_into_two_clusters(bare):
     (bare.directory / "other.yml").write_text(bare.spec().replace(bare.name, "other"))
     (bare.directory / "saved").mkdir()
@@ -294,12 +304,13 @@ def test_one_backup_is_not_restored_into_two_clusters(bare):
     assert (result.code, answering(bare)) == (4, []), result
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("argument", "reason"),
     [
         ('_chdir="/tmp"', "_chdir has no meaning"),
-        pytest.param("_retries=2", "_retries is 2", marks=pytest.mark.long),
-        pytest.param('alow="stops-servers"', "alow is no argument", marks=pytest.mark.long),
+        ("_retries=2", "_retries is 2"),
+        ('alow="stops-servers"', "alow is no argument"),
     ],
 )
 def test_a_refused_argument_stops_the_users_operations_too(bare, argument, reason):
@@ -310,6 +321,7 @@ def test_a_refused_argument_stops_the_users_operations_too(bare, argument, reaso
     assert not (bare.directory / "ran").exists()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("change", "hook"),
     [
@@ -347,6 +359,7 @@ def test_an_exception_after_the_call_leaves_no_verdict(bare, mode):
     assert (result.code, result.out, answering(bare)) == (1, "", []), result
 
 
+@pytest.mark.long
 def test_ctrl_c_at_the_prompt_ends_the_run(running):
     with started(running, OWN, "deploy.py") as (process, log):
         wait_for(lambda: "Press enter" in log.read_text(), "the prompt", 120)
@@ -382,6 +395,7 @@ def test_a_function_runs_from_pyinfras_command_line(running):
     assert pyinfra(running, "shardwright.deploys.cluster", "spec=cluster.yml", inventory=OWN).proved
 
 
+@pytest.mark.long
 def test_a_function_runs_through_pyinfras_api(running):
     program = """
 from pyinfra.api import Config, Inventory, State
@@ -417,7 +431,8 @@ def test_two_clusters_on_the_same_host_are_both_deployed(running, tmp_path, inve
             assert error_codes(pyinfra(running, "deploy.py", inventory=inventory)) == ["spec-ambiguous"]
 
 
-@pytest.mark.parametrize("verbose", [[], pytest.param(["-v"], marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("verbose", [[], ["-v"]])
 def test_shardwright_deploy_runs_the_projects_edited_script(running, verbose):
     (running.directory / "deploy").mkdir(exist_ok=True)
     script = write(running, "deploy/cluster.py", 'cluster()\nserver.shell("echo mine >edited", name="My own step")\n')

@@ -84,6 +84,7 @@ def test_one_primary_is_restarted_after_a_handover_and_no_other(cluster):
     assert (bool(told.acknowledged), missing(cluster, told.acknowledged)) == (True, [])
 
 
+@pytest.mark.long
 def test_a_restart_deploys_nothing(cluster):
     before = processes(cluster)
     cluster.write(cluster.spec(f"{SNAPSHOTS}\nsettings: {{timeout: 777}}"))

@@ -65,6 +65,7 @@ def lose_all_hosts(local: Local | Deployment) -> None:
     shutil.rmtree(local.base)
 
 
+@pytest.mark.long
 def test_a_killed_rebuild_lets_nobody_in_and_the_next_one_ends_it(tmp_path: Path) -> None:
     with claimed(tmp_path) as local:
         local.write(local.spec("settings: {repl-diskless-sync-delay: 0}"))

@@ -12,7 +12,7 @@ from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import ENGINES, Deployed
 from tests.kit.writer import writing
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(900)]
 
 UNIT = "shardwright-trial@6379"
 

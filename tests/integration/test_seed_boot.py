@@ -86,6 +86,7 @@ def assert_back(local: Local, backups: Backups, shards: int) -> None:
     assert [*local.base.rglob("*seed*")] == []
 
 
+@pytest.mark.long
 def test_an_encrypted_backup_shrinks_to_three_shards_and_survives_a_crash(backups: Backups, local: Local) -> None:
     """No engine on this machine takes part: the one that is named is none."""
     shaped(local, 3, 1)
@@ -117,6 +118,7 @@ def test_without_append_only_files(backups: Backups, local: Local, shards: int, 
         assert_back(local, backups, shards)
 
 
+@pytest.mark.long
 def test_keys_in_slots_of_another_shard_are_left_out_by_copying(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     folder = backups.make(local.directory)

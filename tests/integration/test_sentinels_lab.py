@@ -160,7 +160,8 @@ def test_a_crashed_primary_starts_only_after_the_sentinels_have_replaced_it(lab:
     old.exec(["sh", "-c", f"rm -rf {data}/appendonlydir {data}/dump.rdb; kill -9 {pid}"])
     wait_for(lambda: made.primary() not in (None, old))
     wait_for(lambda: old.exec(["systemctl", "is-active", SERVER], check=False).stdout.strip() == "active")
-    wait_for(lambda: client(old.address, 6379).get("greeting") == "kept")
+    wait_for(lambda: client(old.address, 6379).info().get("master_link_status") == "up", "it has its copy")
+    assert client(old.address, 6379).get("greeting") == "kept"
     assert made.client.master_for("cache").get("greeting") == b"kept"
 
     say(old, "colour: \x1b[31m")

@@ -150,6 +150,7 @@ def test_the_pages_client_works_with_the_password_that_it_tells_how_to_give(depl
     assert (done.stdout, done.stderr) == ("b'hello'\n", "")
 
 
+@pytest.mark.long
 def test_after_a_failover_the_new_primary_stays_and_the_old_one_follows_it(deployed: Deployment) -> None:
     old = deployed.primary()
     deployed.kill(old)
@@ -272,6 +273,7 @@ def test_changed_options_and_settings_reach_sentinels_and_servers(deployed: Depl
     assert deployed.run().changed_nothing
 
 
+@pytest.mark.long
 def test_settings_that_would_disconnect_clients_change_neither_files_nor_servers(deployed: Deployment) -> None:
     files = {file: file.read_text() for file in (deployed.base / "config").rglob("*.conf")}
     assert len(files) >= 3
@@ -316,6 +318,7 @@ def test_the_password_is_changed_there_and_back(deployed: Deployment) -> None:
     deployed.write(usual)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("haproxy"), reason="no haproxy here")
 def test_haproxy_leads_to_the_primary_and_nowhere_without_a_majority(deployed: Deployment) -> None:
     usual, old = deployed.spec(), deployed.primary()
@@ -446,6 +449,7 @@ def test_a_restart_of_the_host_restarts_its_servers_and_sentinels(deployed: Depl
     assert deployed.at(deployed.primary()).mget([*told.acknowledged]) == [*told.acknowledged.values()]
 
 
+@pytest.mark.long
 def test_the_primary_is_moved_as_asked(deployed: Deployment) -> None:
     target = next(port for port in deployed.ports if port != deployed.primary())
     planned = deployed.shardwright("plan", ".", "--primary", f"here:{target}")
@@ -516,6 +520,7 @@ def test_a_stopped_deployment_takes_tls_and_then_a_new_certificate(deployed: Dep
     assert deployed.run().changed_nothing
 
 
+@pytest.mark.long
 def test_remove_asks_for_consent_and_leaves_nothing(deployed: Deployment) -> None:
     assert "stops-servers" in deployed.run("remove").err
     assert deployed.primary() in deployed.ports

@@ -88,6 +88,7 @@ def test_one_server_is_restarted_only_with_consent_and_comes_back_from_a_backup(
     assert (at(port).mget([*keys]), at(port).dbsize()) == ([*keys.values()], 100)
 
 
+@pytest.mark.long
 def test_it_grows_under_a_writer_and_the_replica_takes_over(local: Local) -> None:
     first, second = local.ports[:2]
     write(local, "mode: standalone")

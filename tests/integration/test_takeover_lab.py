@@ -167,15 +167,9 @@ def primary_of(servers: list[Old], sentinels: list[Old]) -> Old | None:
     return None
 
 
-@pytest.mark.parametrize(
-    ("set_up", "goes_back"),
-    [
-        (debian_with_sentinels, False),
-        pytest.param(debian_with_sentinels, True, marks=pytest.mark.long),
-        pytest.param(role_with_sentinels, True, marks=pytest.mark.long),
-    ],
-)
-def test_sentinels_keep_their_ids_and_all_writes(lab: Lab, tmp_path: Path, set_up: Callable, goes_back: bool) -> None:
+@pytest.mark.long
+@pytest.mark.parametrize("set_up", [debian_with_sentinels, role_with_sentinels])
+def test_sentinels_keep_their_ids_and_all_writes(lab: Lab, tmp_path: Path, set_up: Callable) -> None:
     servers, sentinels = set_up(lab.fresh(3))
     wait_for(lambda: primary_of(servers, sentinels), limit=LIMIT)
     ids = [sentinel.client.execute_command("SENTINEL MYID") for sentinel in sentinels]
@@ -192,8 +186,6 @@ def test_sentinels_keep_their_ids_and_all_writes(lab: Lab, tmp_path: Path, set_u
     wait_for(lambda: primary_of(servers, sentinels), limit=LIMIT)
     primary = primary_of(servers, sentinels)
     assert primary.client.mget([*told.acknowledged]) == [*told.acknowledged.values()] != []
-    if not goes_back:
-        return
 
     assert (again := made.shardwright("deploy", ".")).changed_nothing, again
     primary.client.mset(KEYS)

@@ -10,7 +10,7 @@ from tests.kit.lab import Lab, LabHost
 from tests.kit.lab_cluster import Deployed
 from tests.kit.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(900)]
 CONFIG = "/etc/shardwright/trial"
 
 
@@ -22,7 +22,6 @@ def ask(host: LabHost, *words: str, tls: bool = True) -> str:
     return host.exec(command, stdin=f"{CANARY}\n").stdout.strip()
 
 
-@pytest.mark.long
 def test_certificates_are_renewed_through_ssh_and_a_crashed_server_asks_its_replica(lab: Lab, tmp_path: Path) -> None:
     hosts = lab.fresh(6)
     cluster = Deployed(tmp_path, hosts, "redis", "transport: ssh\ntls: true\nsettings: {cluster-node-timeout: 30000}")
@@ -53,7 +52,6 @@ def test_certificates_are_renewed_through_ssh_and_a_crashed_server_asks_its_repl
     assert cluster.run().proved
 
 
-@pytest.mark.long
 def test_a_stopped_cluster_takes_tls_and_keeps_its_data(lab: Lab, tmp_path: Path) -> None:
     hosts = lab.fresh(3)
     cluster = Deployed(tmp_path, hosts, "redis")

@@ -111,6 +111,7 @@ def test_everything_is_encrypted_and_certificates_are_renewed_under_open_connect
     assert local.pids() == pids
 
 
+@pytest.mark.long
 def test_after_a_crash_a_server_asks_its_replica_over_tls(local: Local) -> None:
     """Also where servers demand a certificate of every client."""
     users = "users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}"

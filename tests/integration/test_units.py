@@ -45,7 +45,7 @@ def busybox() -> tuple[tuple[str, ...], dict[str, str]]:
     return (f"{tools}/sh",), {"PATH": tools}
 
 
-@pytest.fixture(params=["sh", "busybox"])
+@pytest.fixture(params=["sh", pytest.param("busybox", marks=pytest.mark.long)])
 def host(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Site]:
     """A host with six nodes on 22000-22005, nothing started, in a directory with a blank in its name."""
     made = site(tmp_path / "a host", 22000)
@@ -527,7 +527,9 @@ def test_the_hash_is_of_the_configuration_that_the_process_started_with(ready: S
     assert hashed.read_text() == first + "\n"
     ready.spec = replace(ready.spec, settings=(("maxmemory", "1gb"),))
     ready.write()
-    assert ready.control("start", "22000").returncode == 0  # runs already
+    before = ready.pid()
+    assert ready.control("start", "22000").returncode == 0
+    assert ready.pid() == before, "it runs already"
     assert hashed.read_text() == first + "\n"
     assert ready.control("restart", "22000").returncode == 0
     assert hashed.read_text() == hash_without_passwords(config.read_text()) + "\n" != first
@@ -554,13 +556,6 @@ def alive(pid: int) -> bool:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except FileNotFoundError:
         return False
-
-
-def test_starting_what_runs_changes_nothing(ready: Site) -> None:
-    started(ready)
-    before = ready.pid()
-    started(ready)
-    assert ready.pid() == before
 
 
 def test_the_server_outlives_the_caller_and_keeps_nothing_of_it(ready: Site) -> None:

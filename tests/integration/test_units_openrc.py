@@ -112,6 +112,7 @@ def confirm_keys(primary: redis.Redis, tag: str) -> None:
     assert primary.execute_command("WAIT", 1, 8000) == 1
 
 
+@pytest.mark.long
 def test_a_killed_or_stopped_primary_is_replaced_by_its_replica(site: tuple[LabHost, Blueprint, redis.Redis]) -> None:
     """With snapshots only, and the supervisor starts it again at once: its own disk lacks the keys."""
     host, found, first = site

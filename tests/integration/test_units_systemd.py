@@ -60,7 +60,9 @@ def host(lab: Lab) -> LabHost:
     return made
 
 
-@pytest.fixture(scope="module", params=[Product.REDIS, Product.BUNDLED], ids=lambda p: p.value)
+@pytest.fixture(
+    scope="module", params=[Product.REDIS, pytest.param(Product.BUNDLED, marks=pytest.mark.long)], ids=lambda p: p.value
+)
 def site(request: pytest.FixtureRequest, host: LabHost) -> Iterator[tuple[LabHost, Blueprint]]:
     found = blueprint_for(host.address, request.param)
     if request.param is Product.BUNDLED:

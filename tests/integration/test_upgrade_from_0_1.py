@@ -12,7 +12,7 @@ from tests.kit.local_cluster import claimed
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.long, pytest.mark.engine]
 RELEASE = "bb5b5082562b949aa9fc028f3f6926f01198d907"
 
 

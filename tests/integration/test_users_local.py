@@ -21,7 +21,7 @@ from tests.kit.local_cluster import Local, claimed
 from tests.kit.login_writer import knocking
 from tests.kit.waiting import wait_for
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.long, pytest.mark.engine]
 
 WORDS = {name: f"can4ry-{name}-{CANARY[7:]}" for name in ("admin", "replica", "shop")}
 USERS = """\
@@ -97,7 +97,6 @@ def test_users_take_over_from_the_one_password_and_outlive_a_restart(local: Loca
     assert "can4ry-" not in local.shardwright("connect", ".", "--user", "shop").out
 
 
-@pytest.mark.long
 def test_a_new_shard_has_the_users_before_it_gets_slots(local: Local) -> None:
     """The servers move keys as their replication user; clients of the new shard log in as before."""
 

@@ -138,6 +138,7 @@ def go_and_return(deployment: Deployment, way: Way) -> None:
     for step in way.steps:
         done = deployment.deploy(step)
         assert (done.code != 0 and f"[{way.refused}]" in done.err) if way.refused else done.code == 0, str(done)
+        assert way.refused != "ports-moved" or done.code == 4, str(done)
         assert not way.refused or (differences(), deployment.pids()) == ([], pids), str(done)
     if way.final:
         before = deployment.picture()
@@ -196,7 +197,8 @@ class Here:
     def try_way(self, base: Fields, way: Way) -> None:
         if self.deployment is None or self.back_at != (base, way.good):
             self.end()
-            self.deployment = Deployment(self.directories.mktemp("here"), base, self.first_port)
+            named = base | {"name": f"back-{self.first_port}"}  # each process has a lock of its own
+            self.deployment = Deployment(self.directories.mktemp("here"), named, self.first_port)
             provide(self.deployment.directory)
             self.deployment.begin(way.good)
         self.back_at = None

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.kit.environments import CANARY, ROOT
+from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT
 from tests.kit.pods import Pods
 from tests.kit.waiting import wait_for
 
@@ -31,6 +31,7 @@ class Release:
 
     def __init__(self, pods: Pods, tool_image: str) -> None:
         self.pods, self.tool_image = pods, tool_image
+        self.chart = subprocess.check_output([SHARDWRIGHT, "chart"], text=True, timeout=60).strip()
         pods.put_secret("login", password=CANARY)
 
     def start(self, *words: str) -> subprocess.Popen[str]:
@@ -44,7 +45,7 @@ class Release:
         """Start `helm install` or `helm upgrade`. `more` are values beside `cluster`."""
         file = self.pods.directory / "values.yaml"
         file.write_text(values_of(self.pods.directory / "cluster.yml", self.tool_image, **more))
-        return self.start(verb, "cache", str(CHART), f"--values={file}", *words)
+        return self.start(verb, "cache", self.chart, f"--values={file}", *words)
 
     def finish(self, process: subprocess.Popen[str]) -> str:
         """Wait for Helm, which must succeed without a crash of the reconciler. Returns its output."""

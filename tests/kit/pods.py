@@ -11,11 +11,12 @@ import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 
 import redis
 from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
-from tests.kit.kubernetes import KubernetesLab
+from tests.kit.kubernetes import KubernetesLab, worker
 from tests.kit.waiting import wait_for
 
 from shardwright.app.project.engine_image import build_image
@@ -219,11 +220,16 @@ def lost_writes(address: str, acknowledged: Mapping[str, str], password: str | N
     return sum(value != wanted for value, wanted in zip(found, acknowledged.values(), strict=True))
 
 
+engine_image = cache(build_image)
+
+
 def import_engine(lab: KubernetesLab, directory: Path) -> str:
     """Import the image of the bundled engine on all nodes. Returns its name. The archive stays in `directory`."""
-    built = build_image()
+    built = engine_image()
     (directory / "valkey.tar").write_bytes(built.archive)
-    lab.import_image(directory / "valkey.tar")
+    for node in lab.nodes:
+        if built.name not in node.exec("ctr", "--namespace=k8s.io", "images", "list", "--quiet").stdout.split():
+            worker.import_image(node, directory / "valkey.tar")
     return built.name
 
 

@@ -47,11 +47,6 @@ oldest_redis = releases(NAMES[1], long=(NAMES[0], *NAMES[2:]))
 """For slow tests whose path is the same on each engine: one release, and with ``--long`` all."""
 
 
-def long_if_between(release: tuple[str, str]) -> list[pytest.MarkDecorator]:
-    """The marks of a test on real servers of this release: only the first two of `RELEASES` run without ``--long``."""
-    return [pytest.mark.long] * (release in RELEASES[2:])
-
-
 class Missing(Exception):
     """The server is not available here. The text says why."""
 

@@ -178,7 +178,7 @@ HERE = {
     "security": {"password": env("A")},
 }
 _TLS = {"port_offset": 10, "plain": True}
-_THEIR_DATA = r"/(data|run)/back/\d+\b"
+_THEIR_DATA = r"/(data|run)/back-\d+/\d+\b"
 """Servers that a file no longer names are stopped by hand, as the warning says. Their data stays."""
 _WITH_TLS = {"tls": _TLS}
 _OWN = [{"ca": f"{n}/ca.crt", "cert": f"{n}/{{host}}.crt", "key": f"{n}/{{host}}.key"} for n in ("one", "two", "three")]

@@ -58,12 +58,12 @@ def writing(
     ca: Path | None = None,
     name: str = "",
     *,
-    pause: float = 0.0,
+    pause: float = 0.001,
 ) -> Iterator[Told]:
     """Write until the context ends.
 
     Only then are the results complete. With `name`, the ports are those of Sentinels; but see `SINGLE`.
-    `pause` is the seconds between two writes to a cluster; without it, the writer takes a whole processor.
+    `pause` is the seconds between two writes to a cluster; with 0, the writer takes a whole processor.
     """
     told = Told()
     ports = ",".join(map(str, [port] if isinstance(port, int) else port))

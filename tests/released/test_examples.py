@@ -102,6 +102,7 @@ def test_a_partial_backup_is_restored(project):
             assert {key: cluster.get(key) for key in cluster.scan_iter("key:*")} == OUTSIDE_SHARD_2
 
 
+@pytest.mark.long
 @pytest.mark.engine
 def test_a_backup_with_modules_is_restored(project):
     build_modules(project)
@@ -128,7 +129,9 @@ def test_an_interrupted_import_is_reported_and_continued(project):
 
 
 @pytest.mark.engine
-@pytest.mark.parametrize("interrupted", [False, True], ids=["finished", "interrupted"])
+@pytest.mark.parametrize(
+    "interrupted", [pytest.param(False, marks=pytest.mark.long), True], ids=["finished", "interrupted"]
+)
 def test_a_takeover_is_continued_and_its_way_back_works(project, interrupted):
     with serving(project.other("taken")) as taken:
         (script,) = taken.base.glob("config/*/*.give-back")

@@ -63,6 +63,7 @@ class TestEachRelease:
         newest = max(old.glob(f"{running.name}-*.json"))
         assert (reports / newest.name).read_bytes() == newest.read_bytes()
 
+    @pytest.mark.long
     def test_its_other_scripts_work(self, running):
         for script in ("verify", "drift", "prune"):
             running.pyinfra(script)
@@ -97,10 +98,9 @@ def test_consents(running):
 
 
 def marks_of(name):
-    """Each name costs a run of pyinfra. Later ones take the same path, and `test_names.py` finds them in its table."""
-    if name not in released("0.2.0")["data"]:
-        return [pytest.mark.long]
-    return [NEEDS_AGE] if name in ("identity", "recipients") else []
+    """Each name costs a run of pyinfra. All take the same path, and `test_names.py` finds them in its table."""
+    marks = [NEEDS_AGE] if name in ("identity", "recipients") else []
+    return marks if name == "allow" else [*marks, pytest.mark.long]
 
 
 @NEWEST
@@ -109,6 +109,7 @@ def test_names_of_data(running, name):
     assert running.refusal(name) == REFUSALS[name]
 
 
+@pytest.mark.long
 @NEEDS_AGE
 @pytest.mark.parametrize("version", VERSIONS[1:])
 def test_an_encrypted_backup_is_restored_by_the_old_script(version, tmp_path):

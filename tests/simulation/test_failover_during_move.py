@@ -47,7 +47,7 @@ class Meddling(Wrapping):
         return self._inner.ask(requests, timeout=timeout)
 
 
-@pytest.mark.parametrize("drained", [False, True])
+@pytest.mark.parametrize("drained", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_a_failover_in_the_moment_of_handing_over_loses_no_key(drained: bool) -> None:
     wrong = {after: problems for after in MOMENTS if (problems := run(after, drained=drained))}
     assert wrong == {}
