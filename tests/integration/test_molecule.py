@@ -22,7 +22,6 @@ ROLES = sorted({p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir()} 
 pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(600)]
 
 
-# In every run, test_ansible_lab.py applies `host` and `cluster` twice, and compares the result with that of pyinfra.
 @pytest.mark.parametrize("role", ROLES)
 def test_scenario(role: str, tmp_path: Path) -> None:
     reason = Lab.available()

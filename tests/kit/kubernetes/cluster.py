@@ -41,7 +41,7 @@ def cluster_for_tests() -> Iterator[KubernetesCluster]:
     if reason := KubernetesLab.available():
         raise Unavailable(reason)
     if not build_directory().exists():
-        raise Unavailable("Kubernetes is not built yet (6 to 8 minutes, once): python -m tests.kit.kubernetes build")
+        raise Unavailable("Kubernetes is not built yet (6 to 20 minutes, once): python -m tests.kit.kubernetes build")
     _remove_orphans()
     lab = KubernetesLab(f"pytest-{os.getpid()}")
     try:
