@@ -71,7 +71,7 @@ def test_the_bundled_engine_reaches_nodes_by_ssh_and_runs_without_a_registry(
     with redis.RedisCluster(host=address, socket_timeout=10) as client:
         assert client.set("key", "value")
         assert client.cluster_info()["cluster_slots_ok"] == "16384"
-    lab.kubectl("delete", "namespace", "bundled", timeout=300)  # its claims would be a second cluster for other tests
+    lab.kubectl("delete", "namespace", "bundled", "--wait=false")  # for other tests, its claims are a second cluster
 
 
 def test_a_lab_killed_half_made_is_removed_without_a_trace() -> None:

@@ -17,7 +17,7 @@ from tests.kit.lab.common import locked
 
 FILE = Path(__file__).parents[1] / "durations.json"
 UPDATE = "SHARDWRIGHT_UPDATE_DURATIONS"
-TYPICAL = {"lab": 100.0, "kubernetes": 60.0, "engine": 15.0}
+TYPICAL = {"lab": 70.0, "kubernetes": 90.0, "engine": 60.0}
 """Seconds of a test that was not measured, by its marker."""
 SHORT = 0.1
 """Seconds of a test without such a marker. The file lists it only from one second on."""
