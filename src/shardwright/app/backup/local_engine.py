@@ -83,19 +83,6 @@ def local_modules(spec: ClusterSpec) -> tuple[Module, ...]:
     return tuple(replace(module, path=module.local) for module in spec.modules if os.path.isfile(module.local))
 
 
-def product_of_program(program: Path) -> str:
-    """Return ``redis`` or ``valkey``, as the server's binary says.
-
-    Raises:
-        ApplyError: ``local-engine-failed``.
-    """
-    try:
-        said = subprocess.run([program, "--version"], capture_output=True, timeout=SECONDS, check=False).stdout
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise ApplyError("local-engine-failed", f"{program} does not run: {error}", hint=_OWN_SERVER) from error
-    return "redis" if said.startswith(b"Redis") else "valkey"
-
-
 def engine_of_program(program: Path) -> tuple[str, Version] | None:
     """Return the product and version of a server's binary; None if it does not tell them."""
     try:

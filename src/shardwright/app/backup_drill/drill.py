@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.backup.chosen_set import chosen_set
-from shardwright.app.backup.local_engine import local_engine, local_modules, product_of_program
+from shardwright.app.backup.local_engine import engine_of_program, local_engine, local_modules
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.backup_drill.fit import RebuildForecast, forecast_rebuild
 from shardwright.app.environment import Environment
@@ -164,9 +164,9 @@ def _throw_away_cluster(program: Path, environment: Environment) -> Iterator[Env
     """Provide the environment of new servers on this machine."""
     password, ports = secrets.token_hex(32), free_ports(SHARDS)
     named = ", ".join(map(str, ports))
-    text = SPEC.format(
-        name=environment.spec.name, engine=product_of_program(program), shards=len(ports), address=ADDRESS, ports=named
-    )
+    engine = engine_of_program(program)
+    product = engine[0] if engine is not None else "valkey"  # if it does not run, its start says why
+    text = SPEC.format(name=environment.spec.name, engine=product, shards=len(ports), address=ADDRESS, ports=named)
     spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec))
     with (
         TemporaryDirectory(prefix="shardwright-") as directory,
