@@ -10,7 +10,6 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from shardwright.model.placement import Placement
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -18,7 +17,6 @@ from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.cluster.placement import place
-from shardwright.modes.cluster.planned_placement import planned_placement
 from shardwright.modes.cluster.platform_shards import require_apart
 from shardwright.modes.cluster.processes import processes
 from shardwright.modes.cluster.topology import Topology
@@ -27,6 +25,7 @@ from shardwright.server.host_drift import HostDrift
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
+    from shardwright.model.placement import Placement
     from shardwright.modes.cluster.control.run import PlanPreview, RunResult
     from shardwright.modes.mode import DrillOrder, Maintenance
     from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
@@ -59,6 +58,8 @@ class ClusterMode:
     @property
     def placement(self) -> Placement:
         """See `Mode.placement`."""
+        from shardwright.modes.cluster.planned_placement import planned_placement
+
         return planned_placement(self.topology)
 
     @property

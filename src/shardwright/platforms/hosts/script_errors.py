@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bootstrap import read_output
-from shardwright.platforms.hosts.changes.change_script import Failure
 from shardwright.spec.model import HostSpec
+
+if TYPE_CHECKING:
+    from shardwright.platforms.hosts.changes.change_script import Failure
 
 
 def subject(host: HostSpec) -> str:
