@@ -32,8 +32,10 @@ from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
 from shardwright.app.backup import second_copy as copy_backup
+from shardwright.backups.control.copy_shard import ShardCopier
 from shardwright.backups.control.restore_keys import StreamKeyWriter
 from shardwright.backups.control.snapshot_server import SEAT, loaded_snapshot
+from shardwright.model.backup import CopyShard
 from shardwright.platforms.hosts.control.send_set import archive
 
 pytestmark = pytest.mark.engine
@@ -425,7 +427,14 @@ def test_a_host_keeps_only_whole_copies(site: Site, tmp_path: Path, monkeypatch:
 
 
 @pytest.mark.long
-def test_a_backup_is_resumed_after_a_full_disk(other: Site, tmp_path: Path) -> None:
+def test_a_backup_is_resumed_after_a_full_disk(other: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def largest_last(copier: ShardCopier, step: CopyShard, *more) -> None:
+        if step.keys:
+            wait_for(lambda: len([*tmp_path.glob("*/.*.done")]) == 4, "the empty shards are complete", 60)
+        receive(copier, step, *more)
+
+    receive = ShardCopier._receive
+    monkeypatch.setattr(ShardCopier, "_receive", largest_last)
     if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "none", tmp_path], check=False).returncode:
         pytest.skip("it needs the right to mount a small file system")
     try:

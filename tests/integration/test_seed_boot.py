@@ -119,6 +119,17 @@ def test_without_append_only_files(backups: Backups, local: Local, shards: int, 
 
 
 @pytest.mark.long
+def test_a_proof_without_counts_for_slots_says_so(backups: Backups, local: Local) -> None:
+    """As for the snapshots of Redis."""
+    shaped(local, 4, 0)
+    manifest = backups.make(local.directory) / "manifest.json"
+    manifest.write_text(re.sub(r'"keys_per_slot": "[^"]*"', '"keys_per_slot": ""', manifest.read_text()))
+    done = restore(local, manifest.parent)
+    assert (done.proved, SEEDED in done.err, "keys were not counted by slot" in done.out) == (True,) * 3, done
+    assert_back(local, backups, 4)
+
+
+@pytest.mark.long
 def test_keys_in_slots_of_another_shard_are_left_out_by_copying(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     folder = backups.make(local.directory)
