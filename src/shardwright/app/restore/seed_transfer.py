@@ -7,12 +7,12 @@ way, the host compares size and checksum of what is on its disk before the serve
 from __future__ import annotations
 
 import hashlib
-import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from shardwright.adapters.stoppable_clock import StoppableClock, Stopped
 from shardwright.app.restore.seeds import Snapshots
 from shardwright.app.restore.source import check_deferred
 from shardwright.backups.control.set_reader import SetReader
@@ -90,12 +90,12 @@ class SeedTransfer:
     seeds: Snapshots
     readers: list[Seat] = field(default_factory=list)
     faults: dict[str, ObservationError] = field(default_factory=dict)
-    _ended: threading.Event = field(default_factory=threading.Event)
+    _clock: StoppableClock = field(default_factory=StoppableClock)
     _limit: BandwidthLimit = field(init=False)
 
     def __post_init__(self) -> None:
         """Make the one limit of all hosts."""
-        self._limit = BandwidthLimit(self.context.clock, self.context.bytes_per_second)
+        self._limit = BandwidthLimit(self._clock, self.context.bytes_per_second)
 
     def run(self) -> None:
         """Put each snapshot beside its server, and check it. The first error ends the work of all hosts.
@@ -106,7 +106,7 @@ class SeedTransfer:
         try:
             run_parallel(self._serve, _by_host(list(self.seeds)))
         finally:
-            self._ended.set()
+            self._clock.stop()
 
     def warnings(self) -> Iterator[Finding]:
         """Yield a warning for each host that could not use the backup that it sees."""
@@ -122,10 +122,10 @@ class SeedTransfer:
                     self.readers.append(seat)
                 else:
                     self._stream(seat)
-        except _Ended:
+        except Stopped:
             pass  # the error of another host is the one to raise
         except BaseException:
-            self._ended.set()
+            self._clock.stop()
             raise
 
     def _read_on_host(self, seat: Seat) -> bool:
@@ -154,7 +154,7 @@ class SeedTransfer:
         host, snapshot = self.files.host_of(seat), self.seeds[seat]
         place = host.spec, host.blueprint_and_state[0], self.files.instance_of(seat)
         burst = max(1.0, self._limit.share(BURST_SECONDS, len(_by_host(list(self.seeds)))))
-        wait, copied = Wait(self.context.clock, STALL_SECONDS, pause=0.0), 0
+        wait, copied = Wait(self._clock, STALL_SECONDS, pause=0.0), 0
         for _ in wait:
             self._require_running()
             self._limit.begin()
@@ -189,8 +189,7 @@ class SeedTransfer:
             nonlocal sent
             with closing(self.source.parts(snapshot)) as stored:
                 for part in self._limit.paced(stored, phase, context.progress):
-                    if self._ended.is_set():
-                        raise _Ended
+                    self._clock.sleep(0)  # ends it after an error of another host
                     if encrypted:
                         digest.update(part)
                     sent += len(part)
@@ -209,13 +208,8 @@ class SeedTransfer:
                 raise
 
     def _require_running(self) -> None:
-        if self._ended.is_set():
-            raise _Ended
+        self._clock.sleep(0)  # see `StoppableClock`
         self.files.require_lock()
-
-
-class _Ended(Exception):
-    """Another host has failed, or the run was interrupted."""
 
 
 def _shared(source: SetReader, files: SeedFiles) -> SharedBackup:
