@@ -16,6 +16,7 @@ from shardwright.app.hosts.hosts_over_ssh import open_connections
 from shardwright.errors import ObservationError
 from shardwright.frontends.pyinfra.connections import ssh_data
 from shardwright.model.secret import Secret
+from shardwright.platforms.hosts.bootstrap import boot_line
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.parallel import run_parallel
@@ -233,6 +234,18 @@ def test_sudo_gets_its_password_and_scripts_get_only_their_input(site, user):
         assert shell.upload(host, "id -u; wc -c", [bytes(range(256))] * 999, seconds=60).lines == ("0", "255744")
     assert seen == []
     assert "su-d0" not in site.hosts[0].exec("journalctl -q").stdout
+
+
+@pytest.mark.parametrize("name", ["direct", "prod-3"])
+def test_a_stream_changes_the_cipher_and_a_running_command_goes_on(site, name):
+    host = site.host(name)
+    with open_connections([host]) as connections, closing(connections.stream(host, 60)) as running:
+        running.sendall(boot_line("cat").encode())
+        assert HostShell(connections).upload(host, "wc -c", [bytes(1 << 20)] * 9, seconds=60).lines == (str(9 << 20),)
+        assert connections._current[host.name].local_cipher == "aes128-gcm@openssh.com"
+        running.sendall(b"still there")
+        running.shutdown(socket.SHUT_WR)
+        assert b"".join(iter(lambda: running.recv(100), b"")).endswith(b"still there")
 
 
 def test_a_wrong_sudo_password_is_tried_once(site):

@@ -18,7 +18,7 @@ from redis.retry import Retry
 from tests.integration.test_nfs import nfs
 from tests.integration.test_rebuild_local import KEYS, LIBRARY
 from tests.integration.test_sentinels_lab import Deployment
-from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT, Environment, client
+from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT, Environment, client, logs_in
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import Guest, NfsServer, own_kernel
 from tests.kit.lab_cluster import Deployed
@@ -105,6 +105,36 @@ def test_six_hosts_are_reimaged_and_then_the_two_of_one_shard(lab: Lab, tmp_path
     assert TOOK.search(said)
     assert_back(one, 6, KEYS | newer)
     succeed(site, "verify .")
+
+
+def test_hosts_that_see_the_backup_read_it_themselves(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    site = Deployed(tmp_path, hosts, "bundled", "storage: [{use: backup, path: /srv/backup}]")
+    succeed(site, "deploy .")
+    fill_in(hosts[0])
+    succeed(site, "backup . --to sets")
+    (file,) = tmp_path.glob("sets/*/shard-2.rdb")
+    subprocess.run(["chown", "-R", "4321:4321", tmp_path / "sets"], check=True)  # no user of the hosts
+    good = file.read_bytes()
+    file.write_bytes(good[:-1] + bytes([good[-1] ^ 1]))
+    lab.stop(*hosts)
+    lab.reset(*hosts)
+    refused = site.shardwright("restore", ".", "--from", "sets")
+    assert ("[backup-damaged]" in refused.err, site.untouched()) == (True, True), refused
+
+    for host in hosts:
+        host.machine.share(tmp_path / "sets", "/srv/backup/sets")
+    said = " ".join(succeed(site, "restore . --from sets --dry").split())
+    assert re.search("would read 3 snapshots .* themselves; 3 checksums would be compared only on the hosts", said)
+    refused = site.shardwright("restore", ".", "--from", "sets")
+    assert (refused.code, "shard-2.rdb has sha256" in refused.err) == (4, True), refused
+    assert not any(logs_in(host.address, 6379, CANARY) for host in hosts)
+
+    file.write_bytes(good)
+    hosts[2].exec("umount /srv/backup/sets")
+    said = " ".join(succeed(site, "restore . --from sets").split())
+    assert re.search(r"hosts read 2 snapshots .* this machine sent 1 snapshot .* because h3 can't read", said)
+    assert_back(hosts[0], 3, KEYS)
 
 
 def test_an_encrypted_backup_of_redis_is_streamed_to_hosts_without_its_engine_here(lab: Lab, tmp_path: Path) -> None:
