@@ -30,11 +30,16 @@ LONGEST_NAME = 60
 """Maximum length of the socket's name, so that its path fits below /tmp."""
 
 
-def packed(command: Command) -> bytes:
-    """Encode a command in the Redis protocol."""
-    plain = [word.reveal() if isinstance(word, Secret) else word for word in command]
-    raw = [word if isinstance(word, bytes) else str(word).encode() for word in plain]
-    return b"*%d\r\n" % len(raw) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in raw)
+def packed(*commands: Command) -> bytes:
+    """Encode commands in the Redis protocol."""
+    pieces = []
+    for command in commands:
+        pieces.append(b"*%d\r\n" % len(command))
+        for word in command:
+            plain = word.reveal() if isinstance(word, Secret) else word
+            raw = plain if isinstance(plain, bytes) else str(plain).encode()
+            pieces += (b"$%d\r\n" % len(raw), raw, b"\r\n")
+    return b"".join(pieces)
 
 
 def logged_in(seat: Seat, open_stream: Callable[[Seat], socket.socket], login: Login | None) -> socket.socket:

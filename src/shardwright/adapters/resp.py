@@ -35,12 +35,12 @@ from redis.exceptions import (
 from redis.retry import Retry
 
 from shardwright.adapters.bounded_stream import BoundedStream, Connect, TooMuch
+from shardwright.adapters.logged_in_socket import packed
 from shardwright.adapters.tls_stream import CertificateRequired, Dropped, TlsRefused
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
-from shardwright.model.secret import Secret
 from shardwright.model.wire import Silence
 from shardwright.ports import Addresses, Answer, Command, Reply, ReplyError, Unordered
 from shardwright.server.error_replies import RefusalReason, reason_of
@@ -57,7 +57,7 @@ LEAST_COMMANDS = 8
 MOST_WORDS = 500
 """How many characters of a server's error are kept."""
 _PACKER: Any = PythonRespSerializer(6000, Encoder("utf-8", "strict", False).encode)
-"""What redis-py uses without hiredis, with its defaults."""
+"""What redis-py uses without hiredis, with its defaults. It only encodes the login: `packed` is much faster."""
 
 
 class _Bounded(Connection):
@@ -150,7 +150,7 @@ class RespTransport:
         try:
             at = self.endpoint(seat)
             connection = self._connection(lane, at, timeout, time.monotonic() + timeout)
-            connection.send_packed_command(connection.pack_commands([_revealed(c) for c in batch]), check_health=False)
+            connection.send_packed_command([packed(*batch)], check_health=False)
             for _ in batch:
                 replies.append(_read(connection))
             return replies
@@ -241,10 +241,6 @@ def resolve(host: str) -> str:
             hint="write the right one as `address` in cluster.yml",
         )
     return fours[0]
-
-
-def _revealed(command: Command) -> tuple[str | bytes | int, ...]:
-    return tuple(word.reveal() if isinstance(word, Secret) else word for word in command)
 
 
 def _stale(connection: Connection) -> bool:
