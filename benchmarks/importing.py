@@ -1,17 +1,15 @@
 """Measures imports against `valkey-cli --cluster import`, the pause of writes at a cut-over, and our own memory.
 
-    python -m benchmarks.importing [--keys 1000000] [--large] [--rounds 1] [--keep]
+    python -m benchmarks.importing [--keys 1000000] [--large] [--rounds 1] [--peer CHECKOUT] [--keep]
 
-The source is one server, and the target a cluster of three shards without replicas, all on loopback. The run needs about
-600 bytes of memory for each key, and 130 bytes in TMPDIR.
+The source is one server, and the target a cluster of three shards without replicas, all on loopback and with default
+settings. The run needs about 600 bytes of memory for each key, and 600 bytes in TMPDIR.
 """
 
 from __future__ import annotations
 
 import argparse
-import re
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -22,26 +20,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import redis
-from tests.kit.clusters import FAST, Lab, client, lab
+from tests.kit.clusters import Lab, client, lab
 from tests.kit.importing import old_server, saved
 from tests.kit.releases import release
 from tests.kit.servers import bundled_binary
 
-from .backup import SHARDWRIGHT, SPEC, Figures, timed
-from .backup_size import WITH_PEAK
+from .checkouts import LIMIT, SPEC, Checkout, checkouts, peak_of
 from .common import BenchmarkError, Spread, load, run, save, table, write_section
+from .keys import fill_mixed
 
 RIVAL = "`valkey-cli --cluster import`, from Valkey"
-LIMIT = 7_200
-FILL = """
-for n = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
-    local key, a, b, c = 'key:' .. n, redis.sha1hex('a' .. n), redis.sha1hex('b' .. n), redis.sha1hex('c' .. n)
-    c = c:sub(21)
-    if n % 10 == 0 then redis.call('HSET', key, 'a', a, 'b', b, 'c', c) else redis.call('SET', key, a .. b .. c) end
-    if n % 10 == 1 then redis.call('EXPIRE', key, 86400) end
-end
-"""
 COUNTERS = [f"counter:{n}" for n in range(100)]
+Figures = dict[str, list[float]]
 
 
 @dataclass
@@ -58,25 +48,29 @@ def main() -> None:
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--large", action="store_true", help="ten times the keys, only from Valkey, and no rival")
     parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--peer", type=Path, help="another checkout, with its own .venv; its rows are not kept")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    begun, results = load(), Results()
+    begun, ours, theirs = load(), Results(), Results()
     keys, section = (10 * options.keys, "importing-large") if options.large else (options.keys, "importing")
     with tempfile.TemporaryDirectory() as name, lab(Path(name), 3, replicas=0) as made:
-        directory, valkey = Path(name), bundled_binary()
-        spec = SPEC.format(engine="valkey", ports=made.ports).replace('["3600 1"]', "[]")
-        (directory / "cluster.yml").write_text(f"{spec}replicas: 0\n", "utf-8")
-        timed(SHARDWRIGHT, "apply", name, "--reports", f"{name}/reports")
+        directory = Path(name)
+        (directory / "cluster.yml").write_text(f"{SPEC.format(ports=made.ports)}replicas: 0\n", "utf-8")
+        results = dict(zip(checkouts(directory, options.peer), (ours, theirs), strict=False))
+        Checkout(directory).run("apply")
+        with old_server(directory, bundled_binary()) as empty:
+            for checkout in results:  # compiles its modules
+                checkout.run("import", "--from", saved(empty, directory / "source.rdb"))
         for _ in range(options.rounds):
-            measure(made, directory, valkey, keys, results, rival=not options.large)
+            measure(made, bundled_binary(), keys, results, rival=None if options.large else ours)
             if not options.large:
-                measure(made, directory, release("redis", "8.8"), keys, results, rival=False)
+                measure(made, release("redis", "8.8"), keys, results, rival=None)
     heads = ["keys", "command", "seconds", "keys/s", "times as fast", "writes paused, s", "our peak memory, MB"]
-    text = f"Rounds: {options.rounds}. Load at the start: {begun}.\n\n{table(heads, [*rows_of(keys, results)])}"
-    print(text)
+    head = f"Rounds: {options.rounds}. Load at the start: {begun}."
+    print(f"{head}\n\n{table(heads, [*rows_of(keys, ours), *rows_of(keys, theirs)])}")
     if options.keep:
-        save(section, {"load": begun, "keys": keys, "rounds": options.rounds, "figures": vars(results)})
-        write_section(section, text)
+        save(section, {"load": begun, "keys": keys, "rounds": options.rounds, "figures": vars(ours)})
+        write_section(section, f"{head}\n\n{table(heads, rows_of(keys, ours))}")
 
 
 def rows_of(keys: int, results: Results) -> Iterator[list[str]]:
@@ -94,41 +88,45 @@ def rows_of(keys: int, results: Results) -> Iterator[list[str]]:
         ]
 
 
-def measure(made: Lab, directory: Path, program: Path, keys: int, results: Results, *, rival: bool) -> None:
-    """Import the keys of a new server in each way."""
-    is_bundled = program == bundled_binary()
+def measure(made: Lab, program: Path, keys: int, results: dict[Checkout, Results], rival: Results | None) -> None:
+    """Import the keys of a new server in each way. `rival` gets the time of valkey-cli."""
+    is_bundled, directory = program == bundled_binary(), next(iter(results)).directory
     engine, server = ("Valkey", ()) if is_bundled else ("Redis 8.8", ("--server", program))
-    ours = (sys.executable, "-c", WITH_PEAK, "import", directory, "--reports", directory / "reports", *server)
-    with old_server(directory, program, **FAST) as source:
-        for first in range(0, keys, 50_000):
-            source.eval(FILL, 0, first, min(keys, first + 50_000))
+    with old_server(directory, program) as source:
+        fill_mixed([source], keys)
         port = source.get_connection_kwargs()["port"]
-        if rival:
+        if rival is not None:
             places = (f"127.0.0.1:{made.ports[0]}", "--cluster-from", f"127.0.0.1:{port}", "--cluster-copy")
             with refilled(made, keys):
                 ran = run((program.with_name("valkey-cli"), "--cluster", "import", *places), limit=LIMIT)
-            results.seconds[RIVAL].append(ran.wall)
+            rival.seconds[RIVAL].append(ran.wall)
 
-        name, file = f"`shardwright import`, a file of {engine}", saved(source, directory / "source.rdb")
-        with refilled(made, keys):
-            ran = run((*ours, "--from", file), limit=LIMIT)
-            results.peak_mb[name].append(peak_of(ran.code, ran.text))
-        results.seconds[name].append(ran.wall)
+        file = saved(source, directory / "source.rdb")
+        for checkout, figures in results.items():
+            name = f"`shardwright import`{checkout.label}, a file of {engine}"
+            with refilled(made, keys):
+                ran = checkout.run("import", *server, "--from", file)
+            figures.seconds[name].append(ran.wall)
+            figures.peak_mb[name].append(ran.memory)
         file.unlink()
 
-        name, live = f"`shardwright import --cut-over`, from {engine} under a writer", f"redis://127.0.0.1:{port}"
-        with refilled(made, keys + len(COUNTERS)):
-            cut_over(
-                made, port, [*map(str, ours), "--from", live, "--cut-over", "--allow", "fences-source"], name, results
-            )
+        live = ("--from", f"redis://127.0.0.1:{port}")
+        for checkout, figures in results.items():
+            name = f"`shardwright import --cut-over`{checkout.label}, from {engine} under a writer"
+            words = checkout.words("import", *server, *live, "--cut-over", "--allow", "fences-source")
+            with refilled(made, keys + len(COUNTERS)):
+                cut_over(made, port, words, checkout, name, figures)
+            checkout.run("import", *live, "--lift-fence")
 
 
-def cut_over(made: Lab, port: int, words: list[str], name: str, results: Results) -> None:
+def cut_over(made: Lab, port: int, words: list[str], checkout: Checkout, name: str, results: Results) -> None:
     """Measure a live import. Writes pause from the last one that the source confirms, until the command says to switch."""
     writer, lines, switched = Writer(port), [], 0.0
     writer.start()
     began = time.monotonic()
-    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+    with subprocess.Popen(
+        words, env=checkout.environ, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as process:
         late = threading.Timer(LIMIT, process.kill)
         late.start()
         assert process.stdout is not None
@@ -164,13 +162,6 @@ class Writer(threading.Thread):
                 return
             self.confirmed, self.last = self.confirmed + 1, time.monotonic()
             time.sleep(0.001)
-
-
-def peak_of(code: int, output: str) -> float:
-    """The peak MB of a run that must have succeeded."""
-    if code:
-        raise BenchmarkError(f"import: {output.partition('Name:')[0][-800:]}")
-    return int(re.findall(r"VmHWM:\s+(\d+)", output)[0]) * 1024 / 1e6
 
 
 @contextmanager

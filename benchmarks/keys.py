@@ -1,6 +1,8 @@
-"""Fills a cluster with keys, using pipelines to the owners of their slots."""
+"""Fills servers with keys: by pipelines to the owners of their slots, or by a script."""
 
 from __future__ import annotations
+
+import redis
 
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
@@ -8,6 +10,24 @@ from shardwright.model.wire import Command
 from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.topology import Topology
 from shardwright.ports import Transport
+
+_MIXED = """#!lua flags=allow-cross-slot-keys
+for n = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
+    local key = 'key:' .. n
+    if redis.pcall('EXISTS', key) == 0 then -- a cluster's node answers with an error for the keys of others
+        local a, b, c = redis.sha1hex('a' .. n), redis.sha1hex('b' .. n), redis.sha1hex('c' .. n):sub(21)
+        if n % 10 == 0 then redis.call('HSET', key, 'a', a, 'b', b, 'c', c) else redis.call('SET', key, a .. b .. c) end
+        if n % 10 == 1 then redis.call('EXPIRE', key, 86400) end
+    end
+end
+"""
+
+
+def fill_mixed(servers: list[redis.Redis], keys: int) -> None:
+    """Write keys of 100 bytes to one server, or to all primaries. A tenth are hashes, and a tenth have a TTL."""
+    for first in range(0, keys, 20_000):
+        for server in servers:
+            server.eval(_MIXED, 0, first, min(keys, first + 20_000))
 
 
 def fill(topology: Topology, transport: Transport, small: int, large: int = 0) -> None:

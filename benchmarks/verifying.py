@@ -1,8 +1,9 @@
-"""Measures verify against an earlier release, and verify --deep against a script that scans and compares.
+"""Measures verify, and verify --deep against a script that scans and compares.
 
-    python -m benchmarks.verifying [--peer CHECKOUT] [--keys 1000000] [--rounds 3] [--keep]
+    python -m benchmarks.verifying [--keys 1000000] [--rounds 3] [--peer CHECKOUT] [--keep]
 
-Three shards with one replica each run on loopback. Each time is that of a whole command, with its start.
+Three shards with one replica each run on loopback, with default settings. Each time is that of a whole command, with its
+start. The run needs about 500 bytes of memory for each key, and 700 bytes in TMPDIR.
 """
 
 from __future__ import annotations
@@ -12,31 +13,32 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
-from contextlib import closing
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import redis
 from tests.kit.clusters import Lab, client, lab
-from tests.kit.servers import LocalAddresses
 from tests.kit.waiting import wait_for
 
-from shardwright.adapters.resp import RespTransport
+from .backup import writing
+from .checkouts import LIMIT, SPEC, Checkout, checkouts
+from .common import BenchmarkError, Ran, Spread, load, run, save, table, write_section
+from .keys import fill_mixed
 
-from .backup import SHARDWRIGHT, SPEC, timed, writing
-from .common import BenchmarkError, Spread, load, save, table, write_section
-from .keys import fill
-
-PLAIN, RELEASE = "`shardwright verify`", "`shardwright verify` of the earlier release"
-DEEP, SCRIPT = "`shardwright verify --deep`", "a script with redis-py: SCAN, then DUMP and PEXPIRETIME in pipelines"
-PEERS = {PLAIN: RELEASE, DEEP: SCRIPT}
-Figures = dict[str, list[float]]
+PLAIN, DEEP = "`shardwright verify`", "`shardwright verify --deep`"
+SCRIPT = "a script with redis-py: SCAN, then DUMP and PEXPIRETIME in pipelines"
+COLUMNS = {"seconds": 2, "CPU s here": 2, "CPU s of the servers": 1, "peak MB": 0, "client p99, ms": 1}
+"""The digits of each figure."""
+Results = dict[str, dict[str, list[float]]]
+"""By command and column, the figure of each run."""
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--peer", type=Path, help="another checkout of shardwright, with its own .venv")
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--peer", type=Path, help="another checkout, with its own .venv; its rows are not kept")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     parser.add_argument("--compare", type=int, nargs="+", metavar="PORT", help="be the script, for these replicas")
     options = parser.parse_args()
@@ -45,56 +47,89 @@ def main() -> None:
             scan_and_compare(port)
         return
     begun = load()
-    seconds, p99 = measured(options.keys, options.rounds, options.peer)
-    rows = []
-    for name, times in seconds.items():
-        ratios = [ours / theirs for ours, theirs in zip(times, seconds.get(PEERS.get(name, ""), ()), strict=False)]
-        latency = Spread.of(p99[name]).text(1) if name in p99 else ""
-        rows.append([name, Spread.of(times).text(2), Spread.of(ratios).text(2) if ratios else "", latency])
-    text = (
-        f"{options.rounds} rounds, {options.keys:,} keys of 100 bytes; load {begun} at the start. "
-        f"Without a comparison, the client's p99 is {Spread.of(p99['idle']).text(1)} ms.\n\n"
-        f"{table(['command', 'seconds', 'times the next row', 'client p99, ms'], rows)}"
+    results, idle = measured(options.keys, options.rounds, options.peer)
+    head = (
+        f"Rounds: {options.rounds}, with {options.keys:,} keys. Load at the start: {begun}. "
+        f"Without a comparison, the client's p99 is {Spread.of(idle).text(1)} ms."
     )
-    print(text)
+    print(f"{head}\n\n{table_of(results)}")
     if options.keep:
-        save("verifying", {"load": begun, "keys": options.keys, "seconds": seconds, "p99_ms": p99})
-        write_section("verifying", text)
+        kept = {name: results[name] for name in (PLAIN, DEEP, SCRIPT)}
+        section = "verifying-large" if options.keys > 1_000_000 else "verifying"
+        save(section, {"load": begun, "keys": options.keys, "idle_p99_ms": idle, "figures": kept})
+        write_section(section, f"{head}\n\n{table_of(kept)}")
 
 
-def measured(keys: int, rounds: int, peer: Path | None) -> tuple[Figures, Figures]:
-    """For each command: its seconds, and the client's p99 in milliseconds."""
-    seconds: Figures = defaultdict(list)
-    p99: Figures = defaultdict(list)
+def table_of(results: Results) -> str:
+    rows = (
+        [name, *(Spread.of(figures[column]).text(digits) for column, digits in COLUMNS.items())]
+        for name, figures in results.items()
+    )
+    return table(["command", *COLUMNS], rows)
+
+
+def measured(keys: int, rounds: int, peer: Path | None) -> tuple[Results, list[float]]:
+    """The figures of each command, and the client's p99 without any."""
+    results: Results = defaultdict(lambda: defaultdict(list))
+    idle: list[float] = []
     with tempfile.TemporaryDirectory() as name, lab(Path(name)) as made:
-        Path(name, "cluster.yml").write_text(SPEC.format(engine="valkey", ports=made.ports), "utf-8")
-        reports = ("--reports", f"{name}/reports")
-        timed(SHARDWRIGHT, "apply", name, *reports)
-        replicas = filled(made, keys)
+        Path(name, "cluster.yml").write_text(SPEC.format(ports=made.ports), "utf-8")
+        Checkout(Path(name)).run("apply")
+        commands: dict[str, Callable[[], Ran]] = {}
+        for checkout in checkouts(Path(name), peer):
+            checkout.run("verify")  # compiles its modules
+            commands[PLAIN + checkout.label] = partial(checkout.run, "verify")
+            commands[DEEP + checkout.label] = partial(compare_deep, checkout)
+        commands[SCRIPT] = partial(run_script, made)
+        fill(made, keys)
         for _ in range(rounds):
-            for _ in range(3):
-                seconds[PLAIN].append(timed(SHARDWRIGHT, "verify", name, *reports))
-                if peer is not None:
-                    seconds[RELEASE].append(timed(peer / ".venv/bin/shardwright", "verify", name, *reports))
-            with writing(made, p99["idle"]):
+            with writing(made, idle):
                 time.sleep(2)
-            with writing(made, p99[DEEP]):
-                seconds[DEEP].append(timed(SHARDWRIGHT, "verify", name, "--deep", *reports))
-            with writing(made, p99[SCRIPT]):
-                seconds[SCRIPT].append(timed(sys.executable, "-m", "benchmarks.verifying", "--compare", *replicas))
-    return seconds, p99
+            for command, start in commands.items():
+                figures, before = results[command], cpu_of(made)
+                with writing(made, figures["client p99, ms"]):
+                    ran = start()
+                figures["seconds"].append(ran.wall)
+                figures["CPU s here"].append(ran.cpu)
+                figures["CPU s of the servers"].append(cpu_of(made) - before)
+                figures["peak MB"].append(ran.memory)
+    return results, idle
 
 
-def filled(made: Lab, keys: int) -> list[str]:
-    """Write the keys. Returns the ports of the replicas."""
-    with closing(RespTransport(LocalAddresses(), None)) as transport:
-        fill(made.topology, transport, keys)
-    wait_for(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived")
-    return [str(port) for port in made.ports if port not in made.primary_ports()]
+def fill(made: Lab, keys: int) -> None:
+    """Write the keys, and wait until the servers have written them to their files."""
+    fill_mixed([client(port) for port in made.primary_ports()], keys)
+
+    def is_quiet(port: int) -> bool:
+        info = client(port).info("persistence")
+        return not (info["rdb_bgsave_in_progress"] or info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
+
+    wait_for(lambda: sum(client(port).dbsize() for port in made.ports) == 2 * keys, "all keys have arrived", 600)
+    wait_for(lambda: all(map(is_quiet, made.ports)), "no server saves", 600)
+
+
+def cpu_of(made: Lab) -> float:
+    infos = [client(port).info("cpu") for port in made.ports]
+    return sum(info["used_cpu_sys"] + info["used_cpu_user"] for info in infos)
+
+
+def compare_deep(checkout: Checkout) -> Ran:
+    ran = checkout.run("verify", "--deep", "--json")
+    if ran.text.count('"replica-equal"') != 3:
+        raise BenchmarkError(f"not all replicas were compared: {ran.text[-2000:]}")
+    return ran
+
+
+def run_script(made: Lab) -> Ran:
+    replicas = [str(port) for port in made.ports if port not in made.primary_ports()]
+    ran = run((sys.executable, "-m", "benchmarks.verifying", "--compare", *replicas), limit=LIMIT)
+    if ran.code:
+        raise BenchmarkError(f"the script: {ran.text[-800:]}")
+    return ran
 
 
 def scan_and_compare(port: int) -> None:
-    """Compare a replica with its primary as a short script would. DUMP is good enough for strings."""
+    """Compare a replica with its primary as a short script would. DUMP is good enough for these keys."""
     replica = redis.Redis(port=port)
     primary = redis.Redis(port=replica.info("replication")["master_port"])
     cursor = None
