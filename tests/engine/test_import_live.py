@@ -32,6 +32,8 @@ long = pytest.mark.long
 AT_ONCE = {"repl-diskless-sync-delay": "0"}
 RIGHTS = "+info +cluster|nodes +psync +replconf +config|get +config|set +config|rewrite"
 SCAN_RIGHTS = "+info +cluster|nodes +@read +@connection +eval_ro +time +function|list +module|list ~*"
+SHARES = {"b": 10, "c": 12_000, "a": 6_000}
+"""Keys by hash tag. Each tag is on another of three shards."""
 FOLLOWS = "following: to cut over"
 
 
@@ -126,6 +128,21 @@ def test_three_shards_of_redis_8_move_into_four_of_valkey(tmp_path) -> None:
         assert {settings(node)[b"min-replicas-to-write"] for node in nodes} == {b"1000000"}
         into.imports(url_of(nodes[0]), "--lift-fence").ends()
         assert {settings(node)[b"min-replicas-to-write"] for node in nodes} == {b"0"}
+
+
+@long
+def test_the_shards_of_a_source_are_compared_side_by_side_and_each_in_full(tmp_path, into) -> None:
+    with lab(tmp_path / "old", 3, replicas=0, settings=AT_ONCE) as old:
+        old.deploy()
+        with redis.RedisCluster("127.0.0.1", old.ports[0]) as cluster:
+            cluster.mset_nonatomic({f"{{{tag}}}{n}": n for tag, keys in SHARES.items() for n in range(keys)})
+        url = url_of(raw("127.0.0.1", old.ports[0]))
+        for tag in SHARES:
+            follower = into.imports(url, "--allow", "overwrites-keys")
+            follower.says(FOLLOWS)
+            into.primaries()[0].execute_command("SET", f"{{{tag}}}5", "other")
+            assert f"differs from the source: '{{{tag}}}5'" in into.imports(url, *CUT_OVER).ends(5)
+            follower.ends(5)
 
 
 @long

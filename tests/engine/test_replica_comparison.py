@@ -243,6 +243,46 @@ def test_a_comparison_while_a_slot_is_open_leaves_the_servers_running(tmp_path, 
         assert context.transport.ask({shard.primary: [("HLEN", "large")]}, timeout=30)[shard.primary][0] == 900
 
 
+@newest_valkey
+def test_all_shards_are_compared_by_batches_and_one_key_in_each_is_found(tmp_path, binary):
+    """Each hash has no compact encoding, so its order differs between servers."""
+    fill_shard = """#!lua flags=allow-cross-slot-keys
+        for n = 1, 6000 do
+            redis.call('SET', ARGV[1] .. n, n)
+            if n % 5 == 0 then redis.call('HSET', ARGV[1] .. 'h' .. n, 'a', n, 'b', n, 'c', ('v'):rep(70)) end
+        end"""
+    unreplicated = "redis.set_repl(redis.REPL_NONE) redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
+    damages = [
+        ("h4000", ("HSET", "b", "x"), "has another value"),
+        ("new", ("SET", "x"), "is missing"),
+        ("77", ("DEL",), "is only on the replica"),
+    ]
+    with lab(tmp_path, binary=binary) as made:
+        assert made.deploy().healthy
+        shards = []
+        for shard in made.topology.shards:
+            primary, replica = (made_client(port_of(seat)) for seat in shard.members)
+            slots = made.primary_ports()[port_of(shard.primary)]
+            tag = next(f"{{{n}}}" for n in range(99) if key_slot(b"%d" % n) in slots)
+            primary.eval(fill_shard, 0, tag)
+            wait_for(lambda replica=replica: replica.dbsize() == 7200, "the replica has all keys")
+            shards.append((primary, tag))
+        links = {shard.members[1]: shard.primary for shard in made.topology.shards}
+
+        findings = compare_replicas.replica_findings("all", links, made.context(), deep=True)
+        assert [finding.message.rpartition(": ")[2] for finding in findings] == ["7,200 keys read"] * 3
+        for primary, _ in shards:  # only the sample and the closer look send these
+            calls = primary.info("commandstats")
+            assert calls["cmdstat_strlen"]["calls"] < 200
+            assert calls["cmdstat_hkeys"]["calls"] < 500
+
+        for (primary, tag), (key, words, _) in zip(shards, damages, strict=True):
+            primary.eval(unreplicated, 1, tag + key, *words)
+        findings = compare_replicas.replica_findings("all", links, made.context(), deep=True)
+        for finding, (_, tag), (key, _, how) in zip(findings, shards, damages, strict=True):
+            assert finding.message.endswith(f" '{tag}{key}' in database 0 {how}")
+
+
 def verify(local, *options):
     """The exit code, and the code of each replica that the report names, by its port."""
     done = local.shardwright("verify", ".", *options, "--json")

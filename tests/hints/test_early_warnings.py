@@ -103,6 +103,13 @@ def test_a_sample_says_what_it_left_out_and_deep_finds_the_key(deployed: Project
     deep = advised("key-sizes-sampled", printed(found["key-sizes-sampled"]), "--deep")
     assert warnings(deployed, deep).keys() == {"key-too-large", "shard-oversized"}
 
+    primary.execute_command("ACL", "SETUSER", "default", "-eval_ro")  # the replica is then not compared
+    try:
+        findings = json.loads(deployed.types(f"{VERIFY} --json --deep 2>/dev/null").stdout)["findings"]
+    finally:
+        primary.execute_command("ACL", "SETUSER", "default", "+@all")
+    assert {one["code"] for one in findings} & CODES == {"key-too-large", "shard-oversized"}
+
 
 def test_a_cgroup_without_room_for_a_fork(deployed: Project, primary: redis.Redis) -> None:
     """It is the last test: it ends the servers."""

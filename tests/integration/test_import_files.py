@@ -357,6 +357,14 @@ def test_one_server_gets_all_databases_and_saves_them(origin: str, engine: str, 
 
 
 @pytest.mark.long
+def test_differences_are_found_among_values_that_need_many_calls(cluster: Local, tmp_path: Path, monkeypatch) -> None:
+    file = file_with(tmp_path, "dump.rdb", {f"key:{n}": f"{n:60000}" for n in range(600)})
+    words, user = ("import", "--from", file, "--server", bundled_binary()), client(cluster)
+    after_the_copy(monkeypatch, lambda: [user.setrange(f"key:{n}", 30_000, "x") for n in (1, 222, 599)])
+    says(run(cluster, *words), 5, *(f"'key:{n}' in database 0 has another value" for n in (1, 222, 599)))
+
+
+@pytest.mark.long
 def test_each_kind_of_difference_is_found(tmp_path: Path) -> None:
     last = 2**64 - 1
     harms = {

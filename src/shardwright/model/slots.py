@@ -128,10 +128,13 @@ class SlotSet:
         return f"SlotSet({str(self)!r})"
 
 
+_BRACE = ord("{")
+
+
 def slot_of(key: bytes) -> int:
     """The hash slot of a key: CRC-16/XMODEM of the text in its first braces if there is any, else of the whole key."""
-    start = key.find(b"{")
-    if start >= 0:
+    if _BRACE in key:  # much faster than `find`
+        start = key.find(b"{")
         end = key.find(b"}", start + 1)
         if end > start + 1:
             key = key[start + 1 : end]

@@ -8,7 +8,6 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
-from itertools import islice
 
 from shardwright.app.backup.local_engine import local_modules
 from shardwright.app.executor import execute
@@ -32,7 +31,7 @@ from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_functions
 from shardwright.errors import ApplyError
 from shardwright.imports.control.checks import Checks
-from shardwright.imports.control.compare import Comparison, differing_functions
+from shardwright.imports.control.compare import Comparison, differing_functions, first_differences
 from shardwright.imports.control.copy_keys import Copier, copy_functions
 from shardwright.imports.control.data_directory import rdb_paths
 from shardwright.imports.control.duplicates import KeyNames
@@ -188,8 +187,8 @@ class _FileImport(Job[ImportStep]):
         Copier(self._source, self._target, replaces, lambda keys, _size: self._count(keys)).copy_all()
 
     def _compare(self) -> None:
-        comparison = Comparison(self._source, self._target, self._count)
-        self._require_none([*map(described, islice(comparison.all(), NAMED))])
+        comparison = Comparison(self._source, self._target)
+        self._require_none([*map(described, first_differences([comparison], self._target, NAMED, self._count))])
         self._opaque += comparison.opaque
 
     def _count(self, done: int) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from itertools import chain, islice
+from itertools import islice
 
 from shardwright.app.executor import execute
 from shardwright.app.imports.client_changes import client_changes
@@ -19,7 +19,7 @@ from shardwright.app.imports.target import open_target, own_mark
 from shardwright.app.job import Job
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, PlanError
-from shardwright.imports.control.compare import Comparison, differing_functions, extra_keys
+from shardwright.imports.control.compare import Comparison, differing_functions, extra_keys, first_differences
 from shardwright.imports.control.follower import described, differs
 from shardwright.imports.control.other_writers import OtherWriters
 from shardwright.imports.control.source import Source
@@ -139,14 +139,14 @@ class _ScanImport(Job[ImportStep]):
         """Compare all keys, and return the first differences."""
         sources = self._copy.sources
 
-        def count_keys(_keys: int) -> None:
-            self._meter.count(sum(comparison.keys for comparison in comparisons), self._copy.checks.keys)
+        def count_keys(done: int) -> None:
+            self._meter.count(done, self._copy.checks.keys)
 
-        comparisons = [Comparison(source, self._target, count_keys) for source in sources]
-        differences = chain(*(comparison.all() for comparison in comparisons), extra_keys(sources, self._target))
-        first = [*map(described, islice(differences, NAMED))]
+        comparisons = [Comparison(source, self._target) for source in sources]
+        differences = first_differences(comparisons, self._target, NAMED, count_keys)
+        differences += islice(extra_keys(sources, self._target), NAMED - len(differences))
         self._opaque = sum(comparison.opaque for comparison in comparisons)
-        return first
+        return [*map(described, differences)]
 
 
 def _readable(servers: SourceShards, shard: SourceShard) -> Source:

@@ -117,7 +117,7 @@ class Checks:
         )
         is_plain = not (weighs or converts or has_modules) and source.slots == ALL_SLOTS
         if self._occupied or self._names or not is_plain:
-            survey = _Survey(source, weighs, finds_ttls, len(self._needs))
+            survey = _Survey(source, Comparison(source, self._target), weighs, finds_ttls, len(self._needs))
             for database in load.databases:
                 self._survey(survey, database)
             self._check_traits(survey, format_of(*read_engine(source.transport, source.seat)), converts)
@@ -206,7 +206,7 @@ class Checks:
             survey.databases[database] += len(keys)
             if self._names is not None:
                 self._names.add(source.name, database, keys)
-            present = self._check_existing(source, database, keys, sighting.traits)
+            present = self._check_existing(survey.comparison, database, keys, sighting.traits)
             survey.present += len(present)
             if self._occupied:
                 self._note_absent(survey, database, [key for key in keys if key not in present])
@@ -223,13 +223,13 @@ class Checks:
             self._check_sizes(survey, database, sighting)
 
     def _check_existing(
-        self, source: Source, database: int, keys: Sequence[bytes], traits: Mapping[bytes, str]
+        self, comparison: Comparison, database: int, keys: Sequence[bytes], traits: Mapping[bytes, str]
     ) -> set[bytes]:
         """Return the keys that the target has. They need no more memory."""
         if database not in self._occupied:
             return set()
         present = existing_keys(self._target, database, self._target.shares(keys))
-        different = {difference.key for difference in Comparison(source, self._target).of(database, present)}
+        different = {difference.key for difference in comparison.of(database, present)}
         if not self._resumed:
             different |= {key for key in present if traits.get(key, FIELD_TTLS) not in (FIELD_TTLS, PRODUCER_IDS)}
         for key in sorted(different):
@@ -240,7 +240,7 @@ class Checks:
     def _note_absent(self, survey: _Survey, database: int, keys: Sequence[bytes]) -> None:
         """The first ones are looked at again: a key that has just expired is not absent."""
         if len(survey.absent.first) < NAMED and all(database < s.databases for s in self._target.servers.values()):
-            keys = [difference.key for difference in Comparison(survey.source, self._target).of(database, keys)]
+            keys = [difference.key for difference in survey.comparison.of(database, keys)]
         for key in keys:
             survey.absent.add(key)
 
@@ -397,6 +397,7 @@ class _Survey:
     """
 
     source: Source
+    comparison: Comparison
     weighs: bool
     finds_ttls: bool
     shards: int

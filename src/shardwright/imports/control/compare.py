@@ -1,6 +1,6 @@
 """`Comparison`: compares the keys of a source with the target's, whatever their engines. Read-only.
 
-It uses the digests of ``verify --deep``, so values stay on the servers. Small keys are first compared a batch at a
+It uses the digests of ``verify --deep``, so values stay on the servers. Keys are first compared a `Batch` at a
 time. Streams are also compared by what a copy by commands could lose: counters, consumers, and pending entries.
 
 Both sides expire keys and fields by their own clocks. So what one side lacks is no difference if it is due by now.
@@ -8,16 +8,27 @@ Both sides expire keys and fields by their own clocks. So what one side lacks is
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from itertools import islice
-from typing import cast
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing
+from itertools import islice, zip_longest
+from typing import NamedTuple, cast
 
-from shardwright.imports.control.source import LISTED, SEPARATOR, Source, batched, lua
+from shardwright.imports.control.batches import (
+    AT_ONCE,
+    BUDGET,
+    Batch,
+    Pairs,
+    Requests,
+    compare_batches,
+    on_both_sides,
+    scanned_batches,
+)
+from shardwright.imports.control.source import LISTED, Source, batched, lua, read_ahead
 from shardwright.imports.control.target import Target, changed
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply, ReplyError
+from shardwright.modes.replication.control.batch_digests import BatchDigests, absence, absent_keys, existing_count
 from shardwright.modes.replication.control.compare_keys import BATCH, STRING_PIECE, Difference
 from shardwright.modes.replication.control.key_digests import UNREADABLE, KeySummary, piece, summaries
 from shardwright.server.commands import LIST_FUNCTIONS
@@ -31,14 +42,19 @@ PIECES = 16
 """Pieces of a large key in one exchange."""
 _LATEST = 2**63 - 1024
 """Scripts round later times to this."""
-_READERS = ThreadPoolExecutor(thread_name_prefix="source")
 
 Shares = Mapping[Seat, Sequence[bytes]]
-Pairs = dict[Seat, list[tuple[Reply, Reply]]]
 
 
 class _Replaced(Exception):
     """A key has got another type while it was read."""
+
+
+class Findings(NamedTuple):
+    """The differences in one batch. They are looked for while they are read."""
+
+    comparison: Comparison
+    differences: Iterator[Difference]
 
 
 class Comparison:
@@ -49,7 +65,6 @@ class Comparison:
     Args:
         source: only its `slots` are compared.
         target: its primaries are read.
-        on_progress: called after each batch with the keys so far.
 
     Attributes:
         keys: how many were compared.
@@ -57,33 +72,32 @@ class Comparison:
         streams: how many of them are streams.
     """
 
-    def __init__(self, source: Source, target: Target, on_progress: Callable[[int], object] = lambda _: None) -> None:
-        self._source, self._target, self._on_progress = source, target, on_progress
+    def __init__(self, source: Source, target: Target) -> None:
+        self._source, self._target = source, target
+        self._digests = BatchDigests(BUDGET)
         self.keys = self.opaque = self.streams = 0
-
-    def all(self) -> Iterator[Difference]:
-        """Yield the differences among all keys of the source."""
-        for database in self._source.load().databases:
-            for keys in self._source.scan(database, SCANNED):
-                yield from self.of(database, keys)
 
     def of(self, database: int, keys: Sequence[bytes]) -> Iterator[Difference]:
         """Yield the differences among these keys. One that neither side has is equal."""
         for chunk in batched(keys, 2 * SCANNED):
-            shares = self._target.shares(chunk, self._source.slots)
-            yield from self._compare(database, self._glance(database, shares))
-            self.keys += sum(map(len, shares.values()))
-            self._on_progress(self.keys)
+            batch = Batch(self._source, self._digests)
+            batch.add(self._target.shares(chunk, self._source.slots))
+            compare_batches([batch], self._target, database)
+            yield from self.look_closer(database, batch)
 
-    def _glance(self, database: int, shares: Shares) -> Shares:
-        """Return the keys that need a closer look."""
-        chunks = {seat: [*batched(keys, LISTED)] for seat, keys in shares.items()}
-        requests = {seat: [_on_keys("glance", chunk) for chunk in chunks[seat]] for seat in chunks}
-        rest: dict[Seat, list[bytes]] = {seat: [] for seat in shares}
-        for seat, pairs in self._on_both(database, requests).items():
-            for chunk, (original, copy) in zip(chunks[seat], pairs, strict=True):
-                rest[seat] += _unproved(chunk, original, copy)
-        return rest
+    def databases(self) -> Collection[int]:
+        """Return the databases in which the source has keys now."""
+        return self._source.load().databases
+
+    def batches(self, database: int) -> Iterator[Batch]:
+        """Yield all keys that the source has in a database."""
+        return scanned_batches(self._source, self._digests, self._target, database, SCANNED)
+
+    def look_closer(self, database: int, batch: Batch) -> Iterator[Difference]:
+        """Yield the differences in a batch whose digests were compared."""
+        yield from self._compare(database, batch.unproved)
+        self.keys += batch.keys
+        self.opaque += batch.modules
 
     def _compare(self, database: int, shares: Shares) -> Iterator[Difference]:
         """A script may answer for only its first keys. The others are asked for again, in chunks of the size that fit."""
@@ -220,23 +234,48 @@ class Comparison:
     def _on_one(self, database: int, seat: Seat, commands: Sequence[Command]) -> list[tuple[Reply, Reply]]:
         return self._on_both(database, {seat: commands})[seat]
 
-    def _on_both(self, database: int, requests: Mapping[Seat, Sequence[Command]]) -> Pairs:
-        """Send each primary its commands, and the source all of them, at the same time. Replies may be errors."""
-        everything = [command for commands in requests.values() for command in commands]
-        if not everything:
-            return {}
-        reading = _READERS.submit(self._source.send, everything, database)
-        try:
-            copies = self._target.send(requests, database)
-        finally:
-            originals = iter(reading.result())
-        return {seat: [(next(originals), copy) for copy in copies[seat]] for seat in requests}
+    def _on_both(self, database: int, requests: Requests) -> Pairs:
+        return on_both_sides({self._source: requests}, self._target, database)[self._source]
+
+
+def compare_all_keys(comparisons: Sequence[Comparison], target: Target) -> Generator[Findings, None, None]:
+    """Compare all keys of several sources, side by side. Yield after each batch. Close this before the sources end."""
+    for group in batched(comparisons, AT_ONCE):
+        databases = [comparison.databases() for comparison in group]
+        for database in sorted(set[int]().union(*databases)):
+            holders = [each for each, numbers in zip(group, databases, strict=True) if database in numbers]
+            yield from _compare_database(holders, target, database)
+
+
+def _compare_database(comparisons: Sequence[Comparison], target: Target, database: int) -> Iterator[Findings]:
+    with ExitStack() as reading:
+        scans = [reading.enter_context(closing(read_ahead(each.batches(database)))) for each in comparisons]
+        for batches in zip_longest(*scans):
+            compare_batches([batch for batch in batches if batch is not None], target, database)
+            for comparison, batch in zip(comparisons, batches, strict=True):
+                if batch is not None:
+                    yield Findings(comparison, comparison.look_closer(database, batch))
+
+
+def first_differences(
+    comparisons: Sequence[Comparison], target: Target, most: int, on_progress: Callable[[int], object]
+) -> list[Difference]:
+    """Compare all keys, until `most` differ. `on_progress` is called after each batch, with the keys so far."""
+    differences: list[Difference] = []
+    with closing(compare_all_keys(comparisons, target)) as batches:
+        for findings in batches:
+            differences += islice(findings.differences, most - len(differences))
+            if len(differences) == most:
+                break
+            on_progress(sum(comparison.keys for comparison in comparisons))
+    return differences
 
 
 def existing_keys(target: Target, database: int, shares: Shares) -> list[bytes]:
     """Return those of the keys that their primaries have."""
-    answers = target.ask({seat: [_on_keys("existing", keys)] for seat, keys in shares.items()}, database)
-    return [shares[seat][int(n)] for seat, (reply,) in answers.items() for n in cast("bytes", reply).split()]
+    answers = target.ask({seat: [absence(keys)] for seat, keys in shares.items()}, database)
+    absent = {key for seat, (reply,) in answers.items() for key in absent_keys(shares[seat], cast("bytes", reply))}
+    return [key for keys in shares.values() for key in keys if key not in absent]
 
 
 def extra_keys(sources: Sequence[Source], target: Target) -> Iterator[Difference]:
@@ -265,12 +304,11 @@ def _lacking(
         return
     chunks = [*batched(keys, LISTED)]
     if not sharded:
-        counts = source.ask(*(_on_keys("count", chunk) for chunk in chunks), database=database)
+        counts = source.ask(*(existing_count(chunk) for chunk in chunks), database=database)
         chunks = [chunk for chunk, found in zip(chunks, counts, strict=True) if found != len(chunk)]
     for chunk in chunks:
-        (reply,) = source.ask(_on_keys("existing", chunk), database=database)
-        present = {*map(int, cast("bytes", reply).split())}
-        yield from Comparison(source, target).of(database, [key for n, key in enumerate(chunk) if n not in present])
+        (reply,) = source.ask(absence(chunk), database=database)
+        yield from Comparison(source, target).of(database, absent_keys(chunk, cast("bytes", reply)))
 
 
 def differing_functions(libraries: Mapping[str, bytes], target: Target) -> Iterator[str]:
@@ -282,23 +320,6 @@ def differing_functions(libraries: Mapping[str, bytes], target: Target) -> Itera
                 yield f"{seat} lacks the library {name}"
             elif loaded[name] != code:
                 yield f"{seat} has other code in the library {name}"
-
-
-def _unproved(keys: Sequence[bytes], original: Reply, copy: Reply) -> Sequence[bytes]:
-    """Return the keys that two replies of ``glance`` do not show to be equal."""
-    if not isinstance(original, bytes) or not isinstance(copy, bytes):
-        return keys
-    (strings, *others), (copied_strings, *copies) = original.split(), copy.split()
-    if strings != copied_strings or len(others) != len(copies):
-        return keys
-    unproved = []
-    for other, copied in zip(others, copies, strict=True):
-        if other != copied or other.endswith(b":"):
-            position = other.partition(b":")[0]
-            if position != copied.partition(b":")[0]:
-                return keys  # the equal strings are of different keys
-            unproved.append(keys[int(position)])
-    return unproved
 
 
 def _as_source(target: Target, seat: Seat) -> Source:
@@ -320,7 +341,3 @@ def _elements(side: Source, database: int, scan: str, key: bytes) -> Iterator[Se
 
 def _digest(*arguments: str | bytes) -> Command:
     return ("EVAL_RO", lua("digests.lua"), 0, *arguments)
-
-
-def _on_keys(operation: str, keys: Sequence[bytes]) -> Command:
-    return _digest(operation, SEPARATOR, SEPARATOR.join(keys))

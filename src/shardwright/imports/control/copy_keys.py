@@ -125,6 +125,8 @@ class Copier:
         self._limit = BandwidthLimit(target.context.clock, target.context.bytes_per_second)
         self._due: dict[int, _Sent] = {}
         self._refused: list[bytes] = []
+        # A script sends its own tallies. For files, see `other_writers`.
+        self._tallied = {GONE, STRING, DUMPED} if source.changing else {GONE}
         self.dumps = takes_dumps(source, target)
 
     def copy_all(self) -> Copied:
@@ -145,11 +147,11 @@ class Copier:
         """The limits of `Source.rows`."""
         return page_bytes(self._target), largest_dump(self._target) if dumps else 0
 
-    def _rows(self, database: int, keys: Sequence[bytes], *, dumps: bool) -> Iterator[list[Row]]:
+    def _rows(self, database: int, keys: Sequence[bytes], *, dumps: bool) -> Iterator[Iterable[Row]]:
         for chunk in batched(keys, LISTED):
             yield from self._source.rows(database, chunk, *self._sizes(dumps))
 
-    def _write(self, database: int, batches: Iterable[list[Row]], copied: Copied) -> None:
+    def _write(self, database: int, batches: Iterable[Iterable[Row]], copied: Copied) -> None:
         self._limit.begin()
         try:
             for rows in batches:
@@ -174,7 +176,7 @@ class Copier:
         for index in [*self._due]:
             self._confirm(index, copied)
 
-    def _send(self, database: int, rows: Sequence[Row], copied: Copied, *, retries: bool) -> None:
+    def _send(self, database: int, rows: Iterable[Row], copied: Copied, *, retries: bool) -> None:
         owners = self._target.owners(self._source.slots)
         shares: list[list[Row]] = [[] for _ in range(len(self._target.shards) + 1)]
         for row in rows:
@@ -198,7 +200,7 @@ class Copier:
 
     def _commands(self, rows: Sequence[Row]) -> list[bytes]:
         """The command of each row, followed by its tally if it needs one."""
-        replace = self._replace
+        replace, tallied = self._replace, self._tallied
         commands = []
         for key, expires, form, value in rows:
             if form == STRING:
@@ -209,13 +211,9 @@ class Copier:
                 commands.append(packed(delete_key(key)))
             else:
                 commands += packed_restores([(key, expires, value)], replace=replace)
-            if self._needs_tally(form):
+            if form in tallied:
                 commands.append(_TALLY)
         return commands
-
-    def _needs_tally(self, form: bytes) -> bool:
-        """A script sends its own tallies. For files, see `other_writers`."""
-        return form == GONE or (form != COMMANDS and self._source.changing)
 
     def _confirm(self, index: int, copied: Copied) -> None:
         if index not in self._due:
@@ -228,7 +226,7 @@ class Copier:
         unread = iter(replies)
         for key, _, form, _ in rows:
             reply = next(unread)
-            if self._needs_tally(form):
+            if form in self._tallied:
                 next(unread)
             text = printable(reply[1:].decode("utf-8", "replace")) if reply.startswith(b"-") else ""
             if retries and form == DUMPED and text.startswith("ERR "):

@@ -1,21 +1,9 @@
 #!lua flags=no-writes,allow-cross-slot-keys
 -- What the comparison of an import needs beside key_digests.lua. compare.py explains the replies.
 
-local call, find, sub = redis.call, string.find, string.sub
-local LARGE_STRING, SMALL, BUDGET, PENDING = 65536, 128, 2 ^ 20, 500
-local LENGTH = {list = 'LLEN', set = 'SCARD', zset = 'ZCARD', hash = 'HLEN'}
+local call, sub, PENDING = redis.call, string.sub, 500
 local field_ttls = redis.REDIS_VERSION_NUM >= 0x070400 or (redis.VALKEY_VERSION_NUM or 0) >= 0x090000
 local operation = {}
-
-local function split(text, separator)
-    local names, n, from, gap = {}, 0, 1, #separator
-    repeat
-        local at = find(text, separator, from, true)
-        n = n + 1
-        names[n], from = sub(text, from, (at or 0) - 1), at and at + gap
-    until not at
-    return names
-end
 
 local function named(row)
     local fields = {}
@@ -34,50 +22,6 @@ local function sorted_by_name(rows)
     for n, digest in ipairs(digests) do rows[n] = by_digest[digest] end
     return rows
 end
-
-local function elements(key, kind)
-    if kind == 'set' then return call('SMEMBERS', key) end
-    if kind == 'list' then return call('LRANGE', key, '0', '-1') end
-    if kind == 'zset' then return call('ZRANGE', key, '0', '-1', 'WITHSCORES') end
-    local words, names = call('HGETALL', key), {}
-    for n = 1, #words, 2 do names[#names + 1] = words[n] end
-    for n, time in ipairs(field_ttls and #names > 0 and call('HPEXPIRETIME', key, 'FIELDS', #names, unpack(names)) or {}) do
-        if time ~= -1 then words[#words + 1] = {n, time} end
-    end
-    return words
-end
-
--- One digest for all short strings among the keys. Then the position of each other key, with the digest of a small
--- collection. That depends on the order of its elements, so only equal digests prove anything.
-function operation.glance()
-    local rows, others, n, size, last = {}, {}, 0, 0, tostring(LARGE_STRING)
-    for position, key in ipairs(split(ARGV[3], ARGV[2])) do
-        local kind = size < BUDGET and call('TYPE', key).ok
-        local value = kind == 'string' and call('GETRANGE', key, '0', last)
-        if value and #value <= LARGE_STRING then
-            rows[n + 1], rows[n + 2] = value, call('PEXPIRETIME', key)
-            n, size = n + 2, size + #value
-        elseif LENGTH[kind] and call(LENGTH[kind], key) <= SMALL then
-            local packed = cmsgpack.pack(kind, call('PEXPIRETIME', key), elements(key, kind))
-            others[#others + 1], size = (position - 1) .. ':' .. redis.sha1hex(packed), size + #packed
-        else
-            others[#others + 1], size = (position - 1) .. ':', size + (value and LARGE_STRING or 0)
-        end
-    end
-    return redis.sha1hex(cmsgpack.pack(rows)) .. ' ' .. table.concat(others, ' ')
-end
-
--- The positions of the keys that exist.
-function operation.existing()
-    local positions = {}
-    for position, key in ipairs(split(ARGV[3], ARGV[2])) do
-        if call('EXISTS', key) == 1 then positions[#positions + 1] = position - 1 end
-    end
-    return table.concat(positions, ' ')
-end
-
--- How many of the keys exist. Not for a cluster's node.
-function operation.count() return call('EXISTS', unpack(split(ARGV[3], ARGV[2]))) end
 
 local function pending(key, group, start)
     local rows = call('XPENDING', key, group, start, '+', PENDING)

@@ -13,7 +13,7 @@ from itertools import islice
 
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.imports.control.changed_keys import ChangedKeys
-from shardwright.imports.control.compare import SCANNED, Comparison, differing_functions, extra_keys
+from shardwright.imports.control.compare import SCANNED, Comparison, compare_all_keys, differing_functions, extra_keys
 from shardwright.imports.control.copy_keys import copy_functions
 from shardwright.imports.control.follower import LOOKS, Follower, differs
 from shardwright.imports.control.relay import Relay
@@ -138,17 +138,14 @@ class LiveCopy:
         self.catch_up()
         for follower in self._followers:
             follower.compares = True
-        done = self.opaque = 0
-        for follower, source in zip(self._followers, self._sources, strict=True):
-            comparison = Comparison(source, self._target)
-            for database in source.load().databases:
-                for keys in source.scan(database, SCANNED):
-                    follower.suspect(comparison.of(database, keys))
-                    self._step()
-                    on_progress(done + comparison.keys)
-            done += comparison.keys
-            self.opaque += comparison.opaque
-            self._streams += comparison.streams
+        followers = {Comparison(follower.relay.source, self._target): follower for follower in self._followers}
+        with closing(compare_all_keys([*followers], self._target)) as batches:
+            for comparison, differences in batches:
+                followers[comparison].suspect(differences)
+                self._step()
+                on_progress(sum(each.keys for each in followers))
+        self.opaque = sum(comparison.opaque for comparison in followers)
+        self._streams += sum(comparison.streams for comparison in followers)
         if any(load.expiring for load in self._target.loads().values()):  # other keys are counted under the fence
             self._suspect_extra_keys()
 

@@ -1,17 +1,17 @@
-"""`Source`: a server whose keys are imported. It is only read, by the script `values.lua`.
+"""`Source`: a server whose keys are imported. It is only read, mostly by the script `values.lua`.
 
 The script joins many keys into one string, because parsing a reply for each key would take most of the time.
 """
 
 from __future__ import annotations
 
-import secrets
 import threading
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
+from itertools import chain
 from typing import NamedTuple, TypeVar, cast
 
 from shardwright.backups.control.ask_servers import SECONDS, UNANSWERED, read_functions, read_info
@@ -20,6 +20,7 @@ from shardwright.imports.mark import LIBRARY
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
+from shardwright.modes.replication.control.batch_digests import SEPARATOR, KeyPage, scan
 from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
 
@@ -34,11 +35,8 @@ LISTED = 1_000
 """Approximate number of keys in one batch."""
 BATCH_BYTES = 4 << 20
 """Bytes of values after which a batch ends."""
-SEPARATOR = secrets.token_bytes(16)
-_SCAN = """
-local cursor, keys = unpack(redis.call('SCAN', ARGV[1], 'COUNT', ARGV[2]))
-return {cursor, #keys > 0 and table.concat(keys, ARGV[3])}
-"""
+HEAD_START = 0.001
+"""Seconds for which `read_ahead` waits, so that its request leaves before this process gets busy."""
 
 
 class Page(NamedTuple):
@@ -122,25 +120,32 @@ class Source:
 
     def load(self) -> ServerLoad:
         """Return what it holds now."""
-        return ServerLoad.of(read_info(self.transport, self.seat))
+        with self._turn:
+            return ServerLoad.of(read_info(self.transport, self.seat))
 
     def functions(self) -> dict[str, bytes]:
         """Return the code of each function library, by name. The mark of an import is not data."""
-        return {name: code for name, code in read_functions(self.transport, self.seat).items() if name != LIBRARY}
+        with self._turn:
+            libraries = read_functions(self.transport, self.seat)
+        return {name: code for name, code in libraries.items() if name != LIBRARY}
 
     def scan(self, database: int, count: int = LISTED) -> Iterator[list[bytes]]:
         """Yield the names of all keys, in batches of about `count`."""
+        return (page.others for page in self.key_pages(database, count) if page.others)
+
+    def key_pages(self, database: int, count: int, *, finds_strings: bool = False) -> Iterator[KeyPage]:
+        """Like `scan`, but it can tell which keys are strings."""
         cursor = b"0"
         while True:
-            (reply,) = self.ask(("EVAL_RO", _SCAN, 0, cursor, count, SEPARATOR), database=database)
-            cursor, names = cast("tuple[bytes, bytes | None]", reply)
-            if names is not None:
-                yield names.split(SEPARATOR)
+            (reply,) = self.ask(scan(cursor, count, finds_strings=finds_strings), database=database)
+            page = KeyPage.of(reply)
+            yield page
+            cursor = page.cursor
             if cursor == b"0":
                 return
 
-    def rows(self, database: int, keys: Sequence[bytes] | None, page: int, dump: int) -> Iterator[list[Row]]:
-        """Yield keys with their values, in batches.
+    def rows(self, database: int, keys: Sequence[bytes] | None, page: int, dump: int) -> Iterator[Iterator[Row]]:
+        """Yield keys with their values, in batches. Each is parsed while it is read, which `read_ahead` need not wait for.
 
         Args:
             database: its number.
@@ -155,8 +160,8 @@ class Source:
             (reply,) = self.ask(command, database=database)
             cursor, left, parts = cast("tuple[bytes, list[bytes], list[bytes]]", reply)
             if parts:
-                words = iter([word for part in parts for word in part.split(SEPARATOR)])
-                yield list(zip(words, words, words, words, strict=True))
+                words = chain.from_iterable(part.split(SEPARATOR) for part in parts)
+                yield zip(words, words, words, words, strict=True)
             if cursor == b"0" and not left:
                 return
 
@@ -188,6 +193,7 @@ def read_ahead(batches: Iterator[T]) -> Generator[T, None, None]:
         reading = reader.submit(next, batches, None)
         while (batch := reading.result()) is not None:
             reading = reader.submit(next, batches, None)
+            wait([reading], HEAD_START)
             yield batch
 
 

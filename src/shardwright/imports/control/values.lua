@@ -171,9 +171,12 @@ local function read_page(key, kind, cursor)
     return cursor, cmsgpack.pack(commands), length
 end
 
+-- The next cursor, the keys, and the set of those that are known to be strings. A second SCAN costs less than TYPE.
 local function listed(cursor, count)
-    if #ARGV > 7 then return cursor, {unpack(ARGV, 8)} end
-    return unpack(call('SCAN', cursor, 'COUNT', count))
+    if #ARGV > 7 then return cursor, {unpack(ARGV, 8)}, {} end
+    local page, strings = call('SCAN', cursor, 'COUNT', count), {}
+    for _, key in ipairs(call('SCAN', cursor, 'COUNT', count, 'TYPE', 'string')[2]) do strings[key] = true end
+    return page[1], page[2], strings
 end
 
 local operation = {}
@@ -190,9 +193,10 @@ function operation.rows()
     local separator, most, dump_bytes = ARGV[5], tonumber(ARGV[6]), tonumber(ARGV[7])
     local string_bytes = dump_bytes > 0 and min(SHORT, page_bytes) or page_bytes
     local last_byte = digits(string_bytes)
+    local cursor, keys, strings = listed(ARGV[3], ARGV[4])
 
     local function value_of(key)
-        local kind = call('TYPE', key).ok
+        local kind = strings[key] and 'string' or call('TYPE', key).ok
         if kind == 'string' then
             local value = call('GETRANGE', key, '0', last_byte)
             if #value <= string_bytes then return 's', value end
@@ -208,7 +212,6 @@ function operation.rows()
         return 'c', packed
     end
 
-    local cursor, keys = listed(ARGV[3], ARGV[4])
     local rows, parts, left, size, n = {}, {}, {}, 0, 0
     local function flush() -- Lua is slow to build long strings
         if n > 0 then parts[#parts + 1], n = concat(rows, separator, 1, n), 0 end
@@ -246,10 +249,10 @@ end
 
 function operation.survey()
     local separator, weighs, finds_ttls = ARGV[5], ARGV[6] == '1', ARGV[7] == '1'
-    local cursor, keys = listed(ARGV[3], ARGV[4])
+    local cursor, keys, strings = listed(ARGV[3], ARGV[4])
     local sizes, notable = {}, {}
     for n, key in ipairs(keys) do
-        local kind, trait = call('TYPE', key).ok, false
+        local kind, trait = strings[key] and 'string' or call('TYPE', key).ok, false
         if not page[kind] then
             trait = kind ~= 'none' and kind
         elseif finds_ttls and kind == 'hash' then

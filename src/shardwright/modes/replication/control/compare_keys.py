@@ -1,5 +1,7 @@
 """`KeyComparison`: compares keys of a replica with its primary's, while clients write. Read-only.
 
+Keys are first compared by the digests of whole batches. Those that this leaves open are compared one by one.
+
 The two servers answer at different moments, so unequal answers are only a suspicion. To confirm it, the primary watches
 the key, the replica catches up and is read again, and the primary then says whether the key was written meanwhile. Two
 equal reads of the primary would not be enough: a lock is set and deleted again between them.
@@ -7,11 +9,20 @@ equal reads of the primary would not be enough: a lock is set and deleted again 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
+from shardwright.modes.replication.control.batch_digests import (
+    MOST_KEYS,
+    BatchDigests,
+    KeyPage,
+    Verdict,
+    absence,
+    absent_keys,
+    scan,
+)
 from shardwright.modes.replication.control.key_digests import (
     AFTER,
     BEFORE,
@@ -27,7 +38,11 @@ from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.waiting import Wait
 
 BATCH = 200
-"""Keys or elements in one command."""
+"""Keys or elements in one command of the closer look."""
+SCANNED = 2_500
+"""Approximate number of names in one reply."""
+BUDGET = 3_700
+"""See `BatchDigests`. A client may have to wait for one such call."""
 STRING_PIECE = 256 * 1024
 COUNT_TRIES = 20
 SECOND_LOOK = 0.5
@@ -61,6 +76,7 @@ class KeyComparison:
         changing: keys that could not be judged, because clients wrote them meanwhile.
         unreadable: keys that a server has, but does not serve.
         modules: keys of modules. Only their types and TTLs were compared.
+        is_cancelled: another thread may set it. The next exchange then raises `ComparisonError`.
     """
 
     primary: Seat
@@ -73,9 +89,11 @@ class KeyComparison:
     changing: int = 0
     unreadable: int = 0
     modules: int = 0
+    is_cancelled: bool = False
     _database: int = 0
+    _digests: BatchDigests = field(default_factory=lambda: BatchDigests(BUDGET))
 
-    def differences(self, on_progress: Callable[[], None]) -> Iterator[Difference]:
+    def differences(self) -> Iterator[Difference]:
         """Yield the confirmed differences: first among the primary's keys, then keys that only the replica has.
 
         Raises:
@@ -88,16 +106,14 @@ class KeyComparison:
         for database in sorted({database for load in loads for database in load.databases}):
             self._database = database
             found = 0
-            for keys in self._scan(self.primary, "SCAN"):
+            for keys in self._unproved_keys():
                 for difference in self._compare(keys):
                     found += 1
                     yield difference
-                on_progress()
             if not (found or self.changing or self.unreadable) and self._has_as_many_keys():
                 continue  # it has all keys of the primary, so it has no others
-            for keys in self._scan(self.replica, "SCAN"):
+            for keys in self._possibly_extra_keys():
                 yield from self._find_extra(keys)
-                on_progress()
         self._catch_up()
 
     def confirm(self, suspects: Iterable[tuple[int, bytes]]) -> Iterator[Difference]:
@@ -111,9 +127,53 @@ class KeyComparison:
             if how := self._confirm_summary(key):
                 yield Difference(database, key, how)
 
+    def _unproved_keys(self) -> Iterator[list[bytes]]:
+        """Compare all keys of the primary by batches. Yield those that need a closer look."""
+        strings: list[bytes] = []
+        others: list[bytes] = []
+        for page in self._pages(self.primary, finds_strings=True):
+            strings += page.strings
+            others += page.others
+            least = 1 if page.cursor == b"0" else MOST_KEYS
+            for keys in (strings, others):
+                while len(keys) >= least:
+                    verdict = self._judge(keys[:MOST_KEYS], are_strings=keys is strings)
+                    del keys[: verdict.read]
+                    self.read += verdict.read - len(verdict.unproved)
+                    self.modules += verdict.modules
+                    yield verdict.unproved
+
+    def _judge(self, keys: list[bytes], *, are_strings: bool) -> Verdict:
+        """The servers take turns. So each has half of its time for clients, and the replica can catch up meanwhile."""
+        command = self._digests.command(keys, are_strings=are_strings)
+        (original,) = self._on(self.primary, command)
+        (copy,) = self._on(self.replica, command)
+        return self._digests.verdict(keys, _bytes(original), _bytes(copy))
+
+    def _possibly_extra_keys(self) -> Iterator[list[bytes]]:
+        """Yield the keys of the replica that the primary lacks. If it can't tell, yield the whole batch."""
+        for page in self._pages(self.replica):
+            for first in range(0, len(page.others), MOST_KEYS):
+                keys = page.others[first : first + MOST_KEYS]
+                (reply,) = self._on(self.primary, absence(keys))
+                yield absent_keys(keys, reply) if isinstance(reply, bytes) else keys
+
+    def _pages(self, seat: Seat, *, finds_strings: bool = False) -> Iterator[KeyPage]:
+        cursor = b"0"
+        while True:
+            (reply,) = self._on(seat, scan(cursor, SCANNED, finds_strings=finds_strings))
+            if isinstance(reply, ReplyError):
+                raise ComparisonError(f"{seat}: {reply.message}")
+            page = KeyPage.of(reply)
+            yield page
+            cursor = page.cursor
+            if cursor == b"0":
+                return
+
     def _compare(self, keys: list[bytes]) -> Iterator[Difference]:
         while keys:
-            lines = [*zip(keys, *(reply.split(b"\n") for reply in self._on_both(summaries(keys))), strict=False)]
+            replies = self._on_both(summaries(keys[:BATCH]))
+            lines = [*zip(keys, *(reply.split(b"\n") for reply in replies), strict=False)]
             for key, original, copy in lines:
                 if original == UNREADABLE:
                     self.unreadable += 1
@@ -139,7 +199,7 @@ class KeyComparison:
 
     def _find_extra(self, keys: list[bytes]) -> Iterator[Difference]:
         while keys:
-            (reply,) = self._on(self.primary, existence(keys))
+            (reply,) = self._on(self.primary, existence(keys[:BATCH]))
             lines = _bytes(reply).split(b"\n")
             for key, line in zip(keys, lines, strict=False):
                 self.unreadable += line == UNREADABLE
@@ -188,9 +248,9 @@ class KeyComparison:
             return
         selections: Iterator[Sequence[bytes | int]]
         if summary.kind == "hash":
-            selections = (pairs[::2] for pairs in self._scan(self.primary, "HSCAN", key))
+            selections = (pairs[::2] for pairs in self._elements("HSCAN", key))
         elif summary.kind == "set":
-            selections = self._scan(self.primary, "SSCAN", key)
+            selections = self._elements("SSCAN", key)
         else:
             size = STRING_PIECE if summary.kind == "string" else BATCH
             selections = ((first, first + size - 1) for first in range(0, summary.length, size))
@@ -244,10 +304,10 @@ class KeyComparison:
         replies = (self._on(seat, ("TIME",))[0] for seat in (self.primary, self.replica))
         return max(1000 * int(_bytes(reply[0] if isinstance(reply, list) else reply)) + 1000 for reply in replies)
 
-    def _scan(self, seat: Seat, *words: str | bytes) -> Iterator[list[bytes]]:
-        cursor = b"0"
+    def _elements(self, command: str, key: bytes) -> Iterator[list[bytes]]:
+        seat, cursor = self.primary, b"0"
         while True:
-            (reply,) = self._on(seat, (*words, cursor, "COUNT", BATCH))
+            (reply,) = self._on(seat, (command, key, cursor, "COUNT", BATCH))
             if isinstance(reply, ReplyError) and reply.message.startswith("WRONGTYPE"):
                 self.changing += 1
                 return
@@ -271,16 +331,20 @@ class KeyComparison:
 
     def _ask(self, requests: Mapping[Seat, Sequence[Command]]) -> dict[Seat, Sequence[Reply]]:
         """Send commands to the current database. Each request sets up its connection, and leaves it in database 0."""
-        select: Command = ("SELECT", self._database)
+        if self.is_cancelled:
+            raise ComparisonError("the run has ended")
         names_key = any(command[0] in _NAMING_KEYS for commands in requests.values() for command in commands)
         before = BEFORE[:1] if names_key else BEFORE
-        batches = {seat: (*before, select, *commands, *AFTER) for seat, commands in requests.items()}
+        after = AFTER if self._database else AFTER[1:]
+        if self._database:
+            before = (*before, ("SELECT", self._database))
+        batches = {seat: (*before, *commands, *after) for seat, commands in requests.items()}
         replies = {}
         for seat, answer in self.transport.ask(batches, timeout=self.timeout).items():
             if isinstance(answer, Silence):
                 raise ComparisonError(f"{seat}: {answer.detail}")
-            selected, *replies[seat] = answer[len(before) : -len(AFTER)]
-            if isinstance(selected, ReplyError):
+            selected, *replies[seat] = answer[len(before) - 1 : -len(after)]
+            if self._database and isinstance(selected, ReplyError):
                 raise ComparisonError(f"{seat}: database {self._database}: {selected.message}")
         return dict(replies)
 

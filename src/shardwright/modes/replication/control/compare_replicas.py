@@ -1,6 +1,6 @@
 """Compares replicas with their primaries, in any mode: for the proof, and before a failover or a backup.
 
-All replicas are sampled at once. A deep comparison reads one replica at a time, which limits the load.
+All replicas are sampled at once. A deep comparison reads one replica of each shard at a time.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import count
 from shardwright.modes.replication.control import sample_replicas as sampling
 from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
+from shardwright.modes.replication.control.compare_shards import side_by_side
 from shardwright.modes.replication.control.sample_replicas import Counts, Links, Sample
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.recopy import recopy_hint
@@ -125,8 +126,7 @@ def _compare(links: Links, context: WaitContext, *, deep: bool) -> list[_Result]
     ]
     if deep:
         with reporting(context.progress, "compare replicas", count(len(results), "replica")) as progress:
-            for result in results:
-                _collect(result, _all_differences(result.comparison, progress))
+            _compare_all_keys(results, progress)
         return results
     for result in results:
         if result.sample.suspects:
@@ -147,12 +147,13 @@ def _confirm_counts(links: Links, samples: dict[Seat, Sample], context: WaitCont
             sample.counts, sample.failure = confirmed, sample.failure or later.failure
 
 
-def _all_differences(comparison: KeyComparison, progress: PhaseProgress) -> Iterator[Difference]:
-    def show_progress() -> None:
-        done = min(comparison.read, comparison.total)
-        progress.tell(f"keys of {comparison.replica}", done, comparison.total)
+def _compare_all_keys(results: Sequence[_Result], progress: PhaseProgress) -> None:
+    by_replica = {result.comparison.replica: result for result in results}
 
-    return comparison.differences(show_progress)
+    def run(comparison: KeyComparison) -> None:
+        _collect(by_replica[comparison.replica], comparison.differences())
+
+    side_by_side([result.comparison for result in results], run, progress)
 
 
 def _collect(result: _Result, differences: Iterator[Difference]) -> None:

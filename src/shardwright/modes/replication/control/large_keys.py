@@ -1,7 +1,8 @@
 """Finds keys that are too large to move to another server, or to restore. Read-only.
 
 A server with less memory in use than the limit can't have such a key, and is not searched. The others get short
-pipelines of SCAN and MEMORY USAGE, which read no values and don't count as a use of the keys.
+pipelines of SCAN and MEMORY USAGE, which read no values and don't count as a use of the keys. A search of all keys
+leaves these commands to a script, if the server runs it.
 
 Findings name no key: names may be private, and reports are passed on.
 """
@@ -35,6 +36,16 @@ _DOUBT = 16
 TIMEOUT = 5.0
 _PHASE = "find large keys"
 _PROGRESS_LINES = 20
+_SCRIPT_PAGE = 1_200
+_SUSPECTS = """#!lua flags=no-writes,allow-cross-slot-keys
+local cursor, keys = unpack(redis.call('SCAN', ARGV[1], 'COUNT', ARGV[2]))
+local least, suspects = tonumber(ARGV[3]), {}
+for _, key in ipairs(keys) do
+    if (redis.call('MEMORY', 'USAGE', key) or 0) >= least then suspects[#suspects + 1] = key end
+end
+return {cursor, suspects, #keys - #suspects}
+"""
+"""Replies as SCAN does, but without the small keys. Their number follows."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +64,7 @@ class _Search:
     limit: SizeLimit
     load: ServerLoad
     cursors: deque[tuple[int, bytes]]
+    by_script: bool = False
     measured: int = 0
     failure: str = ""
     large: dict[tuple[int, bytes], tuple[int, str]] = field(default_factory=dict)
@@ -121,6 +133,8 @@ def _unfinished(searches: Mapping[Seat, _Search]) -> dict[Seat, _Search]:
 
 def _measure_all(searches: Mapping[Seat, _Search], transport: Transport, progress: Progress) -> None:
     total, shown = sum(search.load.keys for search in searches.values()), 0
+    for search in searches.values():
+        search.by_script = True
     with reporting(progress, _PHASE, count(total, "key")) as phase:
         while unfinished := _unfinished(searches):
             _measure_page(unfinished, transport)
@@ -140,20 +154,21 @@ def _measure_page(searches: Mapping[Seat, _Search], transport: Transport) -> Non
             answer = without_select(whole) if databases[seat] else whole
             if isinstance(answer, Silence):
                 searches[seat].failure = answer.detail
-            elif errors := [reply for reply in answer if isinstance(reply, ReplyError)]:
-                searches[seat].failure = errors[0].message.partition(" ")[0]  # the rest may name a key
-            else:
+            elif not (errors := [reply for reply in answer if isinstance(reply, ReplyError)]):
                 replies[seat] = answer
+            elif requests[seat][0][0] == "EVAL_RO":
+                searches[seat].by_script = False
+            else:
+                searches[seat].failure = errors[0].message.partition(" ")[0]  # the rest may name a key
         return replies
 
     databases = {seat: search.cursors[0][0] for seat, search in searches.items()}
     keys: dict[Seat, list[bytes]] = {}
-    for seat, (page,) in ask(
-        {seat: [("SCAN", s.cursors[0][1], "COUNT", PAGE)] for seat, s in searches.items()}
-    ).items():
+    for seat, (page,) in ask({seat: [_next_page(search)] for seat, search in searches.items()}).items():
         searches[seat].cursors.popleft()
         match page:
-            case [bytes(cursor), list(names)]:
+            case [bytes(cursor), list(names), *small]:
+                searches[seat].measured += sum(number for number in small if isinstance(number, int))
                 keys[seat] = [name for name in names if isinstance(name, bytes)]
                 searches[seat].cursors.extend([(databases[seat], cursor)] if cursor != b"0" else [])
             case _:
@@ -168,6 +183,13 @@ def _measure_page(searches: Mapping[Seat, _Search], transport: Transport) -> Non
         for key, used, kind in zip(suspects[seat], replies[::2], replies[1::2], strict=True):
             if isinstance(used, int) and isinstance(kind, bytes) and used >= searches[seat].limit.bytes:
                 searches[seat].large[databases[seat], key] = used, printable(kind.decode(errors="replace"), 20)
+
+
+def _next_page(search: _Search) -> Command:
+    _, cursor = search.cursors[0]
+    if search.by_script:
+        return ("EVAL_RO", _SUSPECTS, 0, cursor, _SCRIPT_PAGE, search.limit.bytes // _DOUBT)
+    return ("SCAN", cursor, "COUNT", PAGE)
 
 
 def _closer(key: bytes) -> tuple[Command, Command]:
