@@ -21,6 +21,8 @@ KINDS = [
         for r in RELEASES
     ),
 ]
+IMPORTING = [kind for kind in KINDS if kind.id.endswith("redis-8.8")]
+"""The kinds of servers that have CLUSTER MIGRATION."""
 
 
 class Workshop:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 
 import pytest
-from tests.contract.conftest import MakeBench
+from tests.contract.conftest import IMPORTING, MakeBench
 from tests.kit.accounting import TransportClient, Writer
 from tests.kit.bench import Bench
 
@@ -384,6 +384,49 @@ def test_valkey_moves_slots_with_their_keys_in_one_step(bench: MakeBench) -> Non
         assert fields[b"state"] == b"success"
         assert fields[b"slot_ranges"] == b"3000-4000"
         assert (fields[b"source_node"], fields[b"target_node"]) == (b.ids[0].encode(), b.ids[1].encode())
+
+
+def _task(b: Bench, i: int) -> dict[bytes, object]:
+    """The newest task of Redis's atomic slot migration."""
+    row = b.ask(i, "CLUSTER MIGRATION STATUS ALL")[0]
+    return dict(zip(row[::2], row[1::2], strict=True))
+
+
+def _active_tasks(b: Bench, i: int) -> str:
+    return parse_fields(b.text(i, "CLUSTER INFO"))["cluster_slot_migration_active_tasks"]
+
+
+@pytest.mark.parametrize("bench", IMPORTING, indirect=True)
+def test_redis_imports_slots_without_waiting_for_the_replica_of_the_target(bench: MakeBench) -> None:
+    b = bench(4, settings={"cluster-node-timeout": "15000"})
+    b.form(3, 1)
+    b.ok(2, "SET foo moved")
+    b.freeze(3)
+    task_id, second = b.pipeline(0, "CLUSTER MIGRATION IMPORT 12000 13000", "CLUSTER MIGRATION IMPORT 6000 6000")
+    assert second.message == "ERR another ASM task is already in progress"
+    b.until(lambda: _task(b, 0)[b"state"] == _task(b, 2)[b"state"] == b"completed" if b.ask(0, "DBSIZE") else 0, "done")
+    b.until(lambda: b.ask(2, "DBSIZE") == 0, "the source has deleted its key")
+    assert (b.ask(0, "GET foo"), b.peer(0, 0).epoch) == (b"moved", 103)
+    for i, operation in ((0, b"import"), (2, b"migrate")):
+        task = _task(b, i)
+        assert (task[b"id"], task[b"operation"], task[b"slots"]) == (task_id, operation, b"12000-13000")
+        assert (task[b"source"], task[b"dest"], _active_tasks(b, i)) == (b.ids[2].encode(), b.ids[0].encode(), "0")
+    b.thaw(3)
+
+
+@pytest.mark.parametrize("bench", IMPORTING, indirect=True)
+def test_redis_retries_a_failed_import_until_it_is_cancelled(bench: MakeBench) -> None:
+    b = bench(3, settings={"cluster-node-timeout": "15000"})
+    b.form(3)
+    b.ok(2, f"CLUSTER SETSLOT 16383 MIGRATING {b.ids[1]}")
+    task_id = b.text(0, "CLUSTER MIGRATION IMPORT 12000 13000")
+    b.until(lambda: (task := _task(b, 0))[b"retries"] >= 2 and task[b"state"] == b"failed", "it has tried three times")
+    assert b"all slot states must be STABLE" in _task(b, 0)[b"last_error"]
+    assert _active_tasks(b, 0) == "1"
+    assert "active atomic slot migration" in b.error(0, f"CLUSTER SETSLOT 12000 IMPORTING {b.ids[2]}")
+    assert b.ask(0, f"CLUSTER MIGRATION CANCEL ID {task_id}") == 1
+    assert (_task(b, 0)[b"state"], _active_tasks(b, 0)) == (b"canceled", "0")
+    assert str(b.peer(2, 2).slots) == "10922-16383"
 
 
 def test_a_missing_answer_has_a_reason(bench: MakeBench) -> None:

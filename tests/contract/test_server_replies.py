@@ -186,6 +186,15 @@ def migrating(b: Bench) -> None:
     b.say(3, f"{move} 5 10 NODE {b.ids[1]}", "CLUSTER GETSLOTMIGRATIONS", "CLUSTER CANCELSLOTMIGRATIONS")
 
 
+def importing(b: Bench) -> None:
+    """What Redis 8.4 says to imports of slots that can't be, and other servers to all of them."""
+    b.form(3, 1)
+    wrong = ("IMPORT 0 1", "IMPORT 5", "IMPORT 9 3", "IMPORT 6000 16383", "IMPORT 0 99999", "STATUS x", "foo x")
+    b.say(0, *(f"CLUSTER MIGRATION {words}" for words in (*wrong, "STATUS ALL", "CANCEL ID x", "CANCEL ALL")))
+    b.say(3, "CLUSTER MIGRATION IMPORT 6000 6000")
+    b.say(1, f"CLUSTER SETSLOT 6001 MIGRATING {b.ids[2]}", "CLUSTER MIGRATION IMPORT 0 1")
+
+
 def passwords(b: Bench) -> None:
     """Logging in, two passwords at a time, MIGRATE to a server that wants one."""
     b.say(
@@ -224,6 +233,7 @@ CONVERSATIONS: list[tuple[Callable[[Bench], None], int, str | None]] = [
     (formed, 4, None),
     (moving, 3, None),
     (migrating, 4, None),
+    (importing, 4, None),
     (passwords, 2, "pw"),
     (opening, 1, None),
 ]

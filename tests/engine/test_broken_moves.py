@@ -12,7 +12,7 @@ from tests.kit.clusters import Lab, assert_kept, fill, nodes_of, port_of
 from tests.kit.promotions import promote_newest
 from tests.kit.releases import releases
 from tests.kit.servers import Server
-from tests.kit.slot_moves import SHORT, assert_proved_once_calm, ends, formed, shifted, wanted
+from tests.kit.slot_moves import SHORT, assert_proved_once_calm, ends, formed, move_by_key, shifted, wanted
 from tests.kit.transports import Wrapping
 from tests.kit.waiting import wait_for
 
@@ -23,6 +23,11 @@ from shardwright.model.wire import Answer, Command
 
 pytestmark = pytest.mark.engine
 by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))
+
+
+@pytest.fixture(autouse=True)
+def _no_imports(monkeypatch: pytest.MonkeyPatch) -> None:
+    move_by_key(monkeypatch)
 
 
 class Striking(Wrapping):

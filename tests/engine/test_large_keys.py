@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import found, lab, product_of
-from tests.kit.releases import releases
+from tests.kit.clusters import found, lab
+from tests.kit.releases import releases, version
 
 pytestmark = pytest.mark.engine
 
@@ -25,7 +25,7 @@ def test_a_short_node_timeout_lowers_the_limit_unless_slots_move_atomically(bina
             if number == 710:
                 assert found(made.verify(), "key-too-large") == []
         warnings = found(made.verify(), "key-too-large")
-        if product_of(made.servers[0]) == "valkey":
+        if not version(binary).startswith("7.0"):
             assert warnings == []
         else:
             (warning,) = warnings

@@ -21,6 +21,7 @@ from tests.kit.slot_moves import (
     ends,
     formed,
     leaving_tag,
+    move_by_key,
     moving,
     shifted,
     slots_by_port,
@@ -85,6 +86,8 @@ def test_large_keys_of_one_slot_go_one_at_a_time_among_many_small_ones(tmp_path:
         pytest.param(("valkey", "8.1"), "target", id="valkey-8.1-target", marks=pytest.mark.long),
         pytest.param(("redis", "8.0"), "source", id="redis-8.0-source", marks=pytest.mark.long),
         pytest.param(("redis", "7.0"), "target", id="redis-7.0-target", marks=pytest.mark.long),
+        pytest.param(("redis", "8.8"), "source", id="redis-8.8-source", marks=pytest.mark.long),
+        pytest.param(("redis", "8.8"), "target", id="redis-8.8-target", marks=pytest.mark.long),
     ],
     indirect=["binary"],
 )
@@ -131,7 +134,7 @@ def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tm
         def meddle(commands: list[tuple[str, ...]]) -> None:
             # By key the slots are handed over next; the atomic migration does that by itself.
             next_is_giving = any(c[:2] == ("CLUSTER", "SETSLOT") and c[3] == "NODE" for c in commands)
-            if (next_is_giving or any("MIGRATESLOTS" in c for c in commands)) and not asked:
+            if (next_is_giving or any("MIGRATESLOTS" in c or "IMPORT" in c for c in commands)) and not asked:
                 asked.append(replica.execute_command("CLUSTER", "FAILOVER"))
 
         with writing(made.ports[2]) as told:
@@ -145,8 +148,9 @@ def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tm
 
 @releases(long=("redis-7.0", "redis-8.8", "valkey-8.1"))
 @pytest.mark.parametrize("moment", ["emptied", "taken"])
-def test_a_successor_of_the_source_acknowledges_no_write_that_it_then_deletes(tmp_path, binary, moment) -> None:
+def test_a_successor_of_the_source_acknowledges_no_write_that_it_then_deletes(tmp_path, binary, moment, monkeypatch):
     """It takes over when the source has no key of a slot left, or just before the target becomes the owner."""
+    move_by_key(monkeypatch)
     with formed(tmp_path, 6, binary=binary) as made:
         port, key = ends(made)[0], f"{{{leaving_tag(made)}}}"
         heir = made[made.ports.index(made[made.ports.index(port)].info("replication")["slave0"]["port"])]

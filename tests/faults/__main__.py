@@ -30,7 +30,7 @@ def parse():
     add("--databases", type=int, help="instead of the seed's")
     add("--upgrade-to", choices=engines.ENGINES, help="default: another build of the same version")
     add("--node-timeout", type=int, default=3, metavar="SECONDS")
-    add("--without", choices=("guard", "database-rule"), nargs="+", default=(), help="switch off a protection")
+    add("--without", choices=("guard", "database-rule", "imports"), nargs="+", default=(), help="switch these off")
     add("--logs", type=Path, help="where failed rounds keep their files; default: the temporary directory")
     return parser.parse_args()
 

@@ -23,10 +23,18 @@ from dataclasses import replace
 from shardwright.frontends.cli import main
 from shardwright.modes.cluster.plan import reshard
 planned = reshard._step
-reshard._step = lambda move, state: replace(planned(move, state), atomic=True)
+reshard._step = lambda *given: replace(planned(*given), atomic=True)
 main()
 """
 """shardwright without the rule that slots move key by key if there are several databases."""
+MOVES_BY_KEY = """\
+from shardwright.frontends.cli import main
+from shardwright.modes.cluster.plan import reshard
+reshard.can_import_slots = lambda views: False
+main()
+"""
+"""shardwright without Redis's atomic imports, as with modules."""
+PATCHES = {"database-rule": ATOMIC_MOVES, "imports": MOVES_BY_KEY}
 
 
 class Deployment:
@@ -85,8 +93,8 @@ class Deployment:
     def start(self, *words):
         """Start a command of shardwright."""
         (self.directory / "cluster.yml").write_text(json.dumps(self.spec(), indent=1))
-        patched = "database-rule" in self.options.without
-        program = [sys.executable, "-c", ATOMIC_MOVES] if patched else [Path(sys.executable).with_name("shardwright")]
+        patch = next((PATCHES[name] for name in self.options.without if name in PATCHES), "")
+        program = [sys.executable, "-c", patch] if patch else [Path(sys.executable).with_name("shardwright")]
         environment = {name: os.environ[name] for name in ("PATH", "HOME", "LANG") if name in os.environ}
         environment |= {"PASSWORD": self.wanted_password, "PREVIOUS": self.previous, "RETIRED": self.retired}
         self.note(f"$ shardwright {' '.join(map(str, words))}")

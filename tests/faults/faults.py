@@ -160,7 +160,7 @@ class Fault:
 
 
 def _role(deployment, port):
-    """`source` and `target` are primaries with open slots. Empty for a spare, and for a server that does not answer."""
+    """`source` and `target` are primaries that move slots. Empty for a spare, and for a server that does not answer."""
     for password in (deployment.password, deployment.wanted_password):
         with suppress(OSError, Refusal), Connection(port, password, 1.0) as server:
             if server.call("ROLE")[0] != "master":
@@ -168,7 +168,17 @@ def _role(deployment, port):
             nodes = server.call("CLUSTER", "NODES") if deployment.sharded else "\n\n"
             if nodes.count("\n") < 2:
                 return ""
-            return "target" if "-<-" in nodes else "source" if "->-" in nodes else "primary"
+            return "target" if "-<-" in nodes else "source" if "->-" in nodes else _role_in_import(server) or "primary"
+    return ""
+
+
+def _role_in_import(server):
+    """`target` or `source` while a Redis primary has an atomic import or export; else empty."""
+    with suppress(Refusal):
+        for row in server.call("CLUSTER", "MIGRATION", "STATUS", "ALL"):
+            task = dict(zip(row[::2], row[1::2], strict=True))
+            if task["state"] not in ("completed", "canceled", "failed"):
+                return "target" if task["operation"] == "import" else "source"
     return ""
 
 

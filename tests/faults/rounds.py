@@ -8,6 +8,7 @@ import re
 import subprocess
 import time
 from collections import Counter
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 
 from tests.faults import checker, engines
@@ -22,6 +23,8 @@ CHANGES = ("grow", "shrink", "roll", "upgrade", "rotate", "backup", "restore", "
 TRIES = 3
 """Commands after the fault, of which one must succeed. The first may meet a failover that is still in progress."""
 FIRST_WRITES = 600
+SLOW_SNAPSHOT = 20
+"""Seconds that snapshots of all shards would take together, if each write had made a key."""
 ANY_STEP = r"^\[ *[\d.]+ s\]"
 WORK = {
     "grow": r"move slots|replicate|Start services",
@@ -176,6 +179,7 @@ class Series:
     def _grow(self, fault, result):
         if self.deployment.sharded:
             self.deployment.shards = 4
+            self._slow_imports()
         else:
             self.deployment.replicas = self.deployment.most_replicas = 3
         self._deploy(fault, result)
@@ -184,11 +188,22 @@ class Series:
         deployment = self.deployment
         if deployment.sharded:
             deployment.shards = 3
+            self._slow_imports()
         else:  # cluster.yml can't mark one port as leaving: the operator stops it
             deployment.script("service", "stop", deployment.ports[-1])
             deployment.replicas = 2
         self._deploy(fault, result)
         deployment.most_replicas = deployment.replicas
+
+    def _slow_imports(self):
+        """So few keys would move in milliseconds, and no fault would meet an import. The delay ends with the process."""
+        deployment = self.deployment
+        if self.options.engine != "redis-8.8" or "imports" in self.options.without:
+            return
+        microseconds = SLOW_SNAPSHOT * 1_000_000 // len(self.history)
+        for port in deployment.ports:
+            with suppress(OSError), Connection(port, deployment.password) as server:
+                server.call("CONFIG", "SET", "rdb-key-save-delay", microseconds)
 
     def _roll(self, fault, result):
         self.deployment.backlog += 1

@@ -33,6 +33,16 @@ def test_a_killed_resharding_and_a_crashed_primary_lose_nothing(tmp_path):
     assert (code, output.count("writes confirmed")) == (0, 2), output
 
 
+def test_imports_of_slots_lose_nothing_when_the_deploy_or_an_end_is_killed(tmp_path):
+    try:
+        engines.redis_program("redis-8.8")
+    except Missing as missing:
+        pytest.skip(str(missing))
+    options = "--engine redis-8.8 --rounds 2 --change grow shrink --fault kill-deploy crash --victim target"
+    code, output = search(tmp_path, f"{options} --persistence aof {PATIENT}")
+    assert (code, output.count("writes confirmed")) == (0, 2), output
+
+
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_an_outage_with_a_bad_disk_of_a_primary_loses_nothing(tmp_path, mode):
     options = f"--mode {mode} --rounds 4 --change none --fault older-disk damage-disk lose-files reinstall"

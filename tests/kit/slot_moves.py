@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 import redis
 from tests.kit.clusters import Lab, assert_proved, lab, nodes_of, port_of, product_of
 from tests.kit.servers import Server
@@ -95,9 +96,14 @@ def slots_by_port(made: Lab, index: int = 0) -> dict[int, set[int]]:
     return {r["port"]: r["slots"] for r in nodes_of(made[index]).values() if r["slots"]}
 
 
+def move_by_key(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make plans move slots key by key on Redis 8.4 and newer, as they do with modules."""
+    monkeypatch.setattr("shardwright.modes.cluster.plan.reshard.can_import_slots", lambda _views: False)
+
+
 def moving(commands: list[tuple[str, ...]]) -> bool:
     """Whether one of these commands moves keys."""
-    return any("MIGRATE" in c or "MIGRATESLOTS" in c for c in commands)
+    return any("MIGRATE" in c or "MIGRATESLOTS" in c or "IMPORT" in c for c in commands)
 
 
 def assert_proved_once_calm(made: Lab) -> None:

@@ -31,6 +31,7 @@ _READS = frozenset(
         ("CLUSTER", "COUNTKEYSINSLOT"),
         ("CLUSTER", "GETKEYSINSLOT"),
         ("CLUSTER", "GETSLOTMIGRATIONS"),
+        ("COMMAND", "INFO"),
         ("CONFIG", "GET"),
         ("ACL", "LIST"),
         ("MODULE", "LIST"),
@@ -104,7 +105,7 @@ class Dying(Wrapping):
 
 
 def reads(command: Command) -> bool:
-    return command[0] in _PLAIN_READS or command[:2] in _READS
+    return command[0] in _PLAIN_READS or command[:2] in _READS or command[1:3] == ("MIGRATION", "STATUS")
 
 
 class Watching(Wrapping):

@@ -34,6 +34,9 @@ class Capability(StrEnum):
     SHARD_ID = "cluster-myshardid"
     """Servers have a shard ID, return it from `CLUSTER MYSHARDID`, and keep it in nodes.conf."""
     ATOMIC_SLOT_MIGRATION = "cluster-migrateslots"
+    """A source can send whole slots to a target."""
+    ATOMIC_SLOT_IMPORT = "cluster-migration-import"
+    """A target can fetch whole slots from their source."""
     MULTI_CONFIG_SET = "config-set-several"
     FOLLOWS_IN_SHARD = "cluster-primary-follows-in-shard"
     """A primary that lost its last slot becomes a replica of a member of its shard that took some of its slots.
@@ -57,6 +60,7 @@ _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
         Capability.LINKS_COMMAND: {"redis": (7, 0), "valkey": (7, 2)},
         Capability.SHARD_ID: {"redis": (7, 2), "valkey": (7, 2)},
         Capability.ATOMIC_SLOT_MIGRATION: {"valkey": (9, 0)},
+        Capability.ATOMIC_SLOT_IMPORT: {"redis": (8, 4)},
         Capability.MULTI_CONFIG_SET: {"redis": (7, 0), "valkey": (7, 2)},
         Capability.FOLLOWS_IN_SHARD: {"valkey": (8, 1)},
         Capability.REPLICATES_OPEN_SLOTS: {"valkey": (8, 0)},

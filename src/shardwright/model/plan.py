@@ -25,7 +25,7 @@ from shardwright.model.security_steps import (
     UsePassword,
 )
 from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, StopMonitoring, TellPassword
-from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
+from shardwright.model.slot_steps import CancelImport, CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.slots import SlotSet
 
 if TYPE_CHECKING:
@@ -259,6 +259,7 @@ Step = (
     | CloseSlot
     | FinishSlot
     | MigrateSlots
+    | CancelImport
     | Reset
     | RewriteAof
     | RefreshTimeSeries

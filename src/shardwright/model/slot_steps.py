@@ -48,11 +48,24 @@ class FinishSlot:
 
 
 @dataclass(frozen=True, slots=True)
+class CancelImport:
+    """End an atomic import of an earlier run, which `node` would retry for ever. The source keeps its slots."""
+
+    node: Seat
+    task_id: str
+    slots: SlotSet
+
+    def __str__(self) -> str:
+        return f"cancel the import of slots {self.slots} on {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
 class MigrateSlots:
     """Move slots with their keys from `node` to `target`, while both serve clients.
 
     `atomic`: use the servers' atomic slot migration, which both nodes must support; otherwise migrate key by key.
     `databases`: how many databases the target has. The keys of all these move.
+    `imported`: the migration is atomic, and the target fetches the slots, as in Redis. In Valkey, the source sends them.
     """
 
     node: Seat
@@ -62,6 +75,7 @@ class MigrateSlots:
     slots: SlotSet
     atomic: bool
     databases: int = 1
+    imported: bool = False
 
     def __str__(self) -> str:
         return f"move {len(self.slots):,} slots ({self.slots}) from {self.node} to {self.target}"

@@ -155,6 +155,7 @@ def _kind(step: Step) -> str:
         "CloseSlot": "close a slot",
         "FinishSlot": "finish moving a slot",
         "MigrateSlots": "move slots",
+        "CancelImport": "cancel an import of slots",
         "RestoreSlots": "restore keys",
         "Reset": "reset",
         "RewriteAof": "rewrite the append-only file",

@@ -21,6 +21,7 @@ KINDS: Mapping[type[plan.Step], str] = {
     slot_steps.CloseSlot: "CloseSlot",
     slot_steps.FinishSlot: "FinishSlot",
     slot_steps.MigrateSlots: "MigrateSlots",
+    slot_steps.CancelImport: "CancelImport",
     plan.Reset: "Reset",
     plan.RewriteAof: "RewriteAof",
     plan.RefreshTimeSeries: "RefreshTimeSeries",

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.model.wire import Reply, ReplyError
 
-from . import bus, failover, migration, replication, reports
+from . import bus, failover, migration, replication, reports, slot_imports
 from .replies import NO_REPLICAS, NOT_INTEGER, OK, PENDING, SYNTAX, Answered, arity
 from .session import Held, Session
 from .wire import Peer
@@ -30,7 +30,7 @@ def run(s: FakeServer, session: Session, argv: list[bytes]) -> Answered:
     """Run one CLUSTER command."""
     sub = argv[1].decode("latin-1").lower()
     found = HANDLERS.get(sub)
-    if found is None or (sub in VALKEY_9 and not s.valkey_9):
+    if found is None or (sub in VALKEY_9 and not s.valkey_9) or (sub == "migration" and not s.imports_slots):
         return ReplyError(f"ERR unknown subcommand '{argv[1].decode('latin-1')}'. Try CLUSTER HELP.")
     handler, least, most = found
     given = [word.decode("latin-1") for word in argv[2:]]
@@ -240,6 +240,8 @@ def _setslot(s: FakeServer, given: list[str]) -> Reply:
     if not given[0].isdigit() or int(given[0]) >= SLOT_COUNT:
         return BAD_SLOT
     slot, action = int(given[0]), given[1].lower()
+    if refusal := slot_imports.refuse_setslot(s, slot):
+        return refusal
     if action == "stable" and len(given) == 2:
         s.migrating.pop(slot, None)
         s.importing.pop(slot, None)
@@ -332,6 +334,7 @@ HANDLERS: dict[str, tuple[Handler, int, int]] = {
     "countkeysinslot": (_count, 1, 1),
     "getkeysinslot": (_keys, 2, 2),
     "saveconfig": (lambda _s, _g: OK, 0, 0),
+    "migration": (slot_imports.run, 2, 10**6),
     "migrateslots": (migration.start, 2, 10**6),
     "getslotmigrations": (migration.listed, 0, 0),
     "cancelslotmigrations": (migration.cancel, 0, 0),

@@ -298,6 +298,11 @@ def _modules(_: FakeServer, __: Session, ___: list[bytes]) -> Answered:
     return []
 
 
+def _command(_: FakeServer, __: Session, argv: list[bytes]) -> Answered:
+    """COMMAND INFO, with only the names. No command is renamed."""
+    return [[name.lower()] for name in argv[2:]]
+
+
 def _role(s: FakeServer, _session: Session, _argv: list[bytes]) -> Reply:
     c = s.copying
     if s.myself.replica:
@@ -347,6 +352,7 @@ COMMANDS: dict[str, Spec] = {
     "info": Spec(_info, 1),
     "client": Spec(_client, 2),
     "module": Spec(_modules, 2, 2),
+    "command": Spec(_command, 3),
     "role": Spec(_role, 1, 1),
     "memory": Spec(_memory, 3, 3, keys=_second),
     "dump": Spec(_dump, 2, 2, keys=_one),
@@ -373,6 +379,7 @@ READS: Final = frozenset(
         "info",
         "client",
         "module",
+        "command",
         "role",
         "memory",
         "dump",
@@ -401,7 +408,11 @@ CLUSTER_READS: Final = frozenset(
 
 def is_effect(commands: Sequence[Command]) -> bool:
     """Whether a pipeline changes anything on the server."""
-    return any(_changes(words(start)) for start in {command[:2] for command in commands})
+    return any(_changes(words(start)) for start in {_start(command) for command in commands})
+
+
+def _start(command: Command) -> Command:
+    return command[:3] if command[:2] == ("CLUSTER", "MIGRATION") else command[:2]
 
 
 @lru_cache(maxsize=1_024)
@@ -409,7 +420,7 @@ def _changes(argv: Sequence[bytes]) -> bool:
     name = argv[0].decode("latin-1").lower()
     sub = argv[1].decode("latin-1").lower() if len(argv) > 1 else ""
     if name == "cluster":
-        return sub not in CLUSTER_READS
+        return sub not in CLUSTER_READS and tuple(argv[1:]) != (b"MIGRATION", b"STATUS")
     if name in ("config", "acl"):
         return sub not in ("get", "list", "whoami")
     return name not in READS

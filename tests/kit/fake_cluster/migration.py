@@ -229,13 +229,14 @@ def _copy(s: FakeServer, target: FakeServer, export: SlotMigration) -> None:
         elif target.frozen or s.frozen:
             s.clock.after(0.1, finish)
         else:
-            _hand_over(s, target, export.mask)
+            hand_over(s, target, export.mask)
             export.state = incoming.state = "success"
 
     s.clock.after(0.15 + keys / KEYS_A_SECOND, finish)
 
 
-def _hand_over(s: FakeServer, target: FakeServer, mask: int) -> None:
+def hand_over(s: FakeServer, target: FakeServer, mask: int) -> None:
+    """Move the slots and their keys in one step. The replicas of both ends get the changes later."""
     for slot in [slot for slot in s.store.slots() if mask >> slot & 1]:
         for key, value in s.store.in_slot(slot).items():
             replication.write(target, (key, value, None))

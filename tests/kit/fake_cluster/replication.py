@@ -276,6 +276,16 @@ def lead(s: FakeServer) -> None:
         close(c.link)
     s.myself.replica, s.myself.primary_id = False, None
     c.replid2, c.second_offset, c.replid = c.replid, c.offset + 1, s.cluster.new_id()
+    if s.arriving:
+        s.clock.after(0, lambda: trim(s))
+
+
+def trim(s: FakeServer) -> None:
+    """On a primary, delete the keys of an import of slots that has not ended well."""
+    if s.running and not s.myself.replica:
+        unowned, s.arriving = s.arriving & ~s.owned, 0
+        for key in [key for slot in s.store.slots() if unowned >> slot & 1 for key in s.store.in_slot(slot)]:
+            write(s, (key, None, None))
 
 
 def follow(s: FakeServer, primary_id: str) -> None:

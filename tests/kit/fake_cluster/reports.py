@@ -76,6 +76,9 @@ def cluster_info(s: FakeServer) -> str:
         "cluster_my_epoch": lead.epoch,
         **({"cluster_stats_messages_auth-req_sent": s.requests} if s.requests else {}),
     }
+    if s.imports_slots:
+        fields["cluster_slot_migration_active_tasks"] = sum(task.is_active for task in s.tasks)
+        fields["cluster_slot_migration_active_trim_running"] = 0
     return _lines(fields)
 
 

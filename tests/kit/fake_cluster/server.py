@@ -21,6 +21,7 @@ from .wire import Address, Link, Message, Peer
 if TYPE_CHECKING:
     from .cluster import FakeCluster
     from .migration import SlotMigration
+    from .slot_imports import Task
 
 ALL = (1 << 16_384) - 1
 WRITABLE_DELAY = 2.0
@@ -117,6 +118,11 @@ class FakeServer:
         return self.product == "valkey" and self.number >= (9, 0)
 
     @property
+    def imports_slots(self) -> bool:
+        """Whether it has CLUSTER MIGRATION (Redis since 8.4)."""
+        return self.product == "redis" and self.number >= (8, 4)
+
+    @property
     def assigned(self) -> int:
         """The slots that have an owner in its view, as a bit mask."""
         mask = self.myself.slots
@@ -159,6 +165,8 @@ class FakeServer:
         self.election = failover.Election()
         self.requests = 0
         self.migrations: list[SlotMigration] = []
+        self.tasks: list[Task] = []
+        self.arriving = 0
         self.rewriting_until = 0.0
 
     def start(self) -> None:

@@ -55,6 +55,14 @@ def test_atomic_slot_migration_is_of_valkey_nine(engine: Engine, version: str, a
     assert engine.can(Capability.ATOMIC_SLOT_MIGRATION, Version.parse(version)) is able
 
 
+@pytest.mark.parametrize(
+    ("engine", "version", "able"),
+    [(REDIS, "8.2.9", False), (REDIS, "8.4.0", True), (REDIS, "8.10.2", True), (VALKEY, "9.1.2", False)],
+)
+def test_slots_are_imported_since_redis_eight_four(engine: Engine, version: str, able: bool) -> None:
+    assert engine.can(Capability.ATOMIC_SLOT_IMPORT, Version.parse(version)) is able
+
+
 def test_shard_ids_came_after_redis_seven_nought() -> None:
     assert not REDIS.can(Capability.SHARD_ID, Version(7, 0, 15))
     assert REDIS.can(Capability.SHARD_ID, Version(8, 0, 2))

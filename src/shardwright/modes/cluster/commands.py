@@ -19,9 +19,9 @@ from shardwright.model.plan import (
     SetEpoch,
     Step,
 )
-from shardwright.model.slot_steps import CloseSlot, NameOwner
+from shardwright.model.slot_steps import CancelImport, CloseSlot, NameOwner
 from shardwright.model.wire import Command
-from shardwright.modes.cluster.migration_commands import SlotMark, set_slot
+from shardwright.modes.cluster.migration_commands import SlotMark, cancel_task, set_slot
 from shardwright.ports import Addresses
 from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, RESET_STATISTICS, config_set
 
@@ -65,6 +65,8 @@ def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
             return (set_slot(slot, SlotMark.NODE, owner_id),)
         case CloseSlot(slot=slot):
             return (("CLUSTER", "SETSLOT", slot, "STABLE"),)
+        case CancelImport(task_id=task_id):
+            return (cancel_task(task_id),)
         case Reset(keys=keys):
             emptied = (FLUSH_ALL,) if keys else ()
             return (*emptied, ("CLUSTER", "RESET", "HARD"), RESET_STATISTICS)

@@ -1,7 +1,7 @@
 """Makes the commands that move slots and their keys. Pure.
 
-They are not part of a step, because a move sends as many as it needs. `control.migrate`, `control.finish_slot` and
-`control.atomic_migration` send them.
+They are not part of a step, because a move sends as many as it needs. `control.migrate`, `control.finish_slot`,
+`control.atomic_migration` and `control.slot_imports` send them.
 """
 
 from __future__ import annotations
@@ -17,6 +17,13 @@ from shardwright.model.wire import Command
 
 CANCEL: Command = ("CLUSTER", "CANCELSLOTMIGRATIONS")
 """Cancels all atomic migrations of a source, which keeps their slots."""
+LIST_TASKS: Command = ("CLUSTER", "MIGRATION", "STATUS", "ALL")
+"""Lists the imports and exports of a Redis server, with the last ones that have ended."""
+DESCRIBE_IMPORT_COMMANDS: Command = (
+    *("COMMAND", "INFO", "SELECT", "FUNCTION", "RESTORE", "SET", "RPUSH", "SADD", "ZADD", "HMSET", "HPEXPIREAT"),
+    *("XADD", "XSETID", "XGROUP", "XCLAIM", "PEXPIREAT", "TRIMSLOTS"),
+)
+"""Asks for the commands that an import is made of. One that `rename-command` hides has no entry."""
 
 
 class SlotMark(StrEnum):
@@ -60,5 +67,18 @@ def migrate_keys(
 
 def migrate_slots(slots: SlotSet, target_id: NodeId) -> Command:
     """Start one atomic migration of these slots."""
-    bounds = [bound for r in slots.ranges() for bound in (r.first, r.last)]
-    return ("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *bounds, "NODE", target_id)
+    return ("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *_bounds(slots), "NODE", target_id)
+
+
+def import_slots(slots: SlotSet) -> Command:
+    """Make a Redis primary fetch these slots from their owner. The reply is the ID of the task."""
+    return ("CLUSTER", "MIGRATION", "IMPORT", *_bounds(slots))
+
+
+def cancel_task(task_id: str) -> Command:
+    """End an import or export on this server alone."""
+    return ("CLUSTER", "MIGRATION", "CANCEL", "ID", task_id)
+
+
+def _bounds(slots: SlotSet) -> list[int]:
+    return [bound for r in slots.ranges() for bound in (r.first, r.last)]

@@ -102,6 +102,8 @@ class NodeView:
         functions: hashes of their code, by name; empty if not asked.
         load: the values that changed settings are checked against.
         modules: the modules that it has loaded from files; None if it does not tell.
+        migrating: it is the source or the target of an atomic import. `keys` includes those that have arrived.
+        trimming: it is deleting the keys that an atomic import has left behind. `keys` includes the rest of them.
     """
 
     seat: Seat
@@ -134,6 +136,8 @@ class NodeView:
     functions: Mapping[str, str] = field(default_factory=dict)
     load: ServerLoad = field(default_factory=ServerLoad)
     modules: tuple[ModuleState, ...] | None = ()
+    migrating: bool = False
+    trimming: bool = False
 
     @property
     def at(self) -> str:

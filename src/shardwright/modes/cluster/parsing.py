@@ -109,6 +109,8 @@ def parse_view(seat: Seat, address: str, port: int, replies: Sequence[Reply]) ->
         former_until=number(info, "second_repl_offset") or -1,
         libraries=number(info, "number_of_libraries"),
         load=held,
+        migrating=number(cluster, "cluster_slot_migration_active_tasks") > 0,
+        trimming=number(cluster, "cluster_slot_migration_active_trim_running") > 0,
     )
 
 

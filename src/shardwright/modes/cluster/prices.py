@@ -20,6 +20,7 @@ from shardwright.modes.cluster.rates import (
     ATOMIC,
     BAN,
     BY_KEY,
+    IMPORTED,
     NODE,
     OTHER,
     PHASE,
@@ -114,7 +115,9 @@ class _Move:
     def of(cls, step: Step, weight: Weight | None) -> _Move:
         assert isinstance(step, MigrateSlots | FinishSlot)
         slots = moved_slots(step)
-        rate = ATOMIC if isinstance(step, MigrateSlots) and step.atomic else BY_KEY
+        rate = BY_KEY
+        if isinstance(step, MigrateSlots) and step.atomic:
+            rate = IMPORTED if step.imported else ATOMIC
         counts = [weight.keys.get(slot) for slot in slots] if weight is not None else [None]
         keys = known_sum(counts)
         each = weight.bytes_per_key if weight is not None else None
@@ -123,12 +126,12 @@ class _Move:
 
 
 def _moving_seconds(moves: list[_Move]) -> float:
-    """Seconds that the busiest server needs for its moves. In a move by key, the target is as busy as the source."""
+    """Seconds that the busiest server needs for its moves. Only Valkey's atomic moves share a target."""
     lanes: Counter[Seat] = Counter()
     for move in moves:
         rate = move.rate
         seconds = len(move.slots) / rate.slots + (move.keys or 0) / rate.keys + (move.bytes or 0) / rate.bytes
-        for end in (move.step.node, move.target) if rate is BY_KEY else (move.step.node,):
+        for end in (move.step.node,) if rate is ATOMIC else (move.step.node, move.target):
             lanes[end] += seconds  # type: ignore[assignment]
     return float(max(lanes.values(), default=0.0))
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from shardwright.engines import engine_of
 from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
@@ -28,6 +30,17 @@ def moves_atomically(view: NodeView) -> bool:
     as its own commands, which the replication user may not be allowed to run.
     """
     return supports(view, Capability.ATOMIC_SLOT_MIGRATION) and not view.modules and databases(view) == 1
+
+
+def can_import_slots(views: Collection[NodeView]) -> bool:
+    """Whether these servers, a whole cluster, all support atomic imports, are of one series, and have no modules.
+
+    Redis completes an import even if the target can't read some values, and the source then deletes them. Replicas must
+    understand their primary's commands for it, too. A module that does not know of imports is not told which keys have left.
+    """
+    if not all(supports(view, Capability.ATOMIC_SLOT_IMPORT) and view.modules == () for view in views):
+        return False
+    return len({Version.parse(view.version).series for view in views}) == 1
 
 
 def databases(view: NodeView) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.modes.cluster.shard_copies import live_copies, primary_of
@@ -19,6 +20,8 @@ def settled_shards(topology: Topology, state: ClusterState) -> tuple[ShardState,
         faults.append(f"{len(missing):,} slots have no owner")
     if state.open_slots:
         faults.append(f"{len(state.open_slots):,} slots are moving")
+    if moving := _moving(state):
+        faults.append(f"{moving[0]} is moving slots")
     if not state.agreed or state.disputes:
         faults.append("the servers disagree about the cluster")
     if sum(len(one.slots) for one in found) + len(missing) < len(missing | state.covered):
@@ -46,9 +49,15 @@ def serving_shards(topology: Topology, state: ClusterState) -> tuple[tuple[Shard
     one_cluster = any(primaries <= group for group in state.groups)
     other_owners = any(node.slots for seat, node in state.nodes.items() if seat not in primaries)
     replaced = any(stranger.slots & slots for stranger in state.strangers)
-    if lacks_shards and one_cluster and not (other_owners or replaced or state.disputes or state.open_slots):
+    unsettled = state.disputes or state.open_slots or _moving(state)
+    if lacks_shards and one_cluster and not (other_owners or replaced or unsettled):
         return found, down
     return settled_shards(topology, state), ()
+
+
+def _moving(state: ClusterState) -> list[Seat]:
+    """The nodes of an atomic import. They may have keys that another shard has, too."""
+    return [seat for seat, view in state.views.items() if view.migrating or view.trimming]
 
 
 def _shards(topology: Topology, state: ClusterState) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:

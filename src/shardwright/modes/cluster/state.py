@@ -164,12 +164,15 @@ class ClusterState:
 
     @property
     def links(self) -> dict[Seat, Seat]:
-        """The primary of each replica that is linked and has its full copy. Only primaries with slots count."""
+        """The primary of each replica that is linked and has its full copy.
+
+        Only primaries with slots count, and no pair of which one is trimming: their keys differ until it ends.
+        """
         found, by_id = {}, self.by_id
         for seat, node in self.nodes.items():
             primary = by_id.get(node.primary_id) if node.primary_id else None
             linked = node.view.primary_link_up and not node.view.syncing and not node.view.loading
-            if primary is not None and primary.slots and linked:
+            if primary is not None and primary.slots and linked and not (node.view.trimming or primary.view.trimming):
                 found[seat] = primary.seat
         return found
 

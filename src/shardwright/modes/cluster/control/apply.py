@@ -105,6 +105,7 @@ class PhaseSender:
         from shardwright.modes.cluster.control.finish_slot import finish_slot  # most runs move no slots
         from shardwright.modes.cluster.control.migrate import migrate
         from shardwright.modes.cluster.control.pause_replicas import unaware_replicas
+        from shardwright.modes.cluster.control.slot_imports import SlotImports
 
         context = self._means
         replicas = unaware_replicas(self._before)
@@ -112,8 +113,11 @@ class PhaseSender:
         for move in (step for step in moves if isinstance(step, FinishSlot)):
             if problem := finish_slot(move, context.transport, context.security.login, replicas.get(move.node, ())):
                 refusals.append(Refusal(move, problem.message, lost=not problem.final, perhaps_done=True))
+        imports = SlotImports(self._before, context)
+        rests = imports.run([step for step in moves if isinstance(step, MigrateSlots)])
+        refusals += [Refusal(step, why, lost=True, perhaps_done=True) for step, why in imports.failed.items()]
         failed = migrate(
-            [step for step in moves if isinstance(step, MigrateSlots)],
+            list(rests),
             context.transport,
             context.clock,
             context.security.login,
@@ -123,7 +127,7 @@ class PhaseSender:
             without_slots=[seat for seat, node in self._before.nodes.items() if not node.slots],
             bytes_per_second=context.bytes_per_second,
         )
-        refusals += [Refusal(s, why.message, lost=not why.final, perhaps_done=True) for s, why in failed.items()]
+        refusals += [Refusal(rests[s], why.message, lost=not why.final, perhaps_done=True) for s, why in failed.items()]
         return refusals
 
     def _save_snapshots(self, steps: Sequence[Step]) -> dict[Step, str]:

@@ -1,4 +1,4 @@
-"""Moves slots with the servers' own atomic slot migration.
+"""Moves slots with Valkey's atomic slot migration. For that of Redis, see `slot_imports`.
 
 The source streams a snapshot and all later changes, then hands over all slots in one step. If a migration fails, the
 source keeps all slots and keys.
@@ -12,16 +12,14 @@ for it and starts no other. The next look at the cluster shows which slots it mo
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
 
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
-from shardwright.modes.cluster.control.databases import count_keys, read_load
-from shardwright.modes.cluster.control.key_sizes import MEAN
+from shardwright.modes.cluster.control.slot_windows import WINDOW, windows
 from shardwright.modes.cluster.migration_commands import CANCEL, migrate_slots
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.ports import Clock, Transport
@@ -31,8 +29,6 @@ LIMIT = 3600.0
 """Seconds after which a migration is cancelled."""
 TIMEOUT = 30.0
 """Seconds for one exchange."""
-WINDOW = 2.0
-"""The data that all sources together send in one round, in seconds at the bandwidth limit."""
 _ENDS = frozenset({"success", "failed", "cancelled"})
 _ASK: Command = ("CLUSTER", "GETSLOTMIGRATIONS")
 
@@ -60,42 +56,21 @@ def _in_windows(
     queues: dict[Seat, list[MigrateSlots]] = {}
     for step in steps:
         queues.setdefault(step.node, []).append(step)
-    rows = {node: iter([*_windows(own, pace.share(WINDOW, len(queues)), transport)]) for node, own in queues.items()}
+    room = pace.share(WINDOW, len(queues))
+    rows = {node: iter([w for step in own for w in windows(step, room, transport)]) for node, own in queues.items()}
     failed: dict[MigrateSlots, str] = {}
     done, total = 0, sum(len(step.slots) for step in steps)
     while rows:
-        now = {node: row for node, windows in rows.items() if (row := next(windows, None)) is not None}
-        rows = {node: windows for node, windows in rows.items() if node in now}
-        going = {node: row for node, row in now.items() if row[0] not in failed}
+        now = {node: window for node, rest in rows.items() if (window := next(rest, None)) is not None}
+        rows = {node: rest for node, rest in rows.items() if node in now}
+        going = [window for window in now.values() if window.step not in failed]
         pace.begin()
-        ended = _at_once([window for _, window, _ in going.values()], transport, clock, lambda _event: None)
-        failed |= {step: ended[window] for step, window, _ in going.values() if window in ended}
-        done += sum(len(window.slots) for _, window, _ in going.values() if window not in ended)
+        ended = _at_once([window.part for window in going], transport, clock, lambda _event: None)
+        failed |= {window.step: ended[window.part] for window in going if window.part in ended}
+        done += sum(len(window.slots) for window in going if window.part not in ended)
         progress(ProgressEvent(Moment.WAITING, "move slots", "atomic migration, at the pace asked for", done, total))
-        pace.spend(sum(size for _, _, size in going.values()))
+        pace.spend(sum(window.size for window in going))
     return failed
-
-
-def _windows(
-    steps: Sequence[MigrateSlots], room: float, transport: Transport
-) -> Iterator[tuple[MigrateSlots, MigrateSlots, float]]:
-    """Split the steps of one source into windows of about `room` bytes, with at least one slot each.
-
-    Yields:
-        The step, the part of it that is one window, and the estimated bytes of that part.
-    """
-    for step in steps:
-        load = read_load(step.node, transport, TIMEOUT)
-        mean = load.dataset / load.keys if load.dataset and load.keys else MEAN
-        counts = count_keys({step.node: step.slots}, {step.node: load}, transport, TIMEOUT)[step.node]
-        part, size = SlotSet(), 0.0
-        for slot in step.slots:
-            more = 0.0 if isinstance(counts, Silence) else counts.get(slot, 0) * mean
-            if part and size + more > room:
-                yield step, replace(step, slots=part), size
-                part, size = SlotSet(), 0.0
-            part, size = part | SlotSet.of(slot), size + more
-        yield step, replace(step, slots=part), size
 
 
 def _at_once(

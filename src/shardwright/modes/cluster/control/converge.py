@@ -52,7 +52,7 @@ REST = 1.0
 DISPUTE_LIMIT = 10.0
 """Seconds to wait when two nodes claim one slot: the old owner may not know yet that the slot has moved."""
 LOADING_LIMIT = 3600.0
-"""Seconds that a server may take to load its data."""
+"""Seconds that a server may take to load its data, or to delete the keys of slots that have moved."""
 _STARTING = frozenset({"refused", "loading", "closed"})
 
 
@@ -257,7 +257,7 @@ def _answer_limit(state: ClusterState, context: RunContext) -> float:
     reasons = {silence.reason for silence in state.silences.values()}
     if reasons == {"loading"}:
         return LOADING_LIMIT
-    if not reasons and any(view.loading for view in state.views.values()):
+    if not reasons and any(view.loading or view.trimming for view in state.views.values()):
         return LOADING_LIMIT
     if only_dropping(state.silences.values()):
         return DROPPING_LIMIT

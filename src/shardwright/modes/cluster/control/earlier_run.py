@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from shardwright.engines.product import Capability
 from shardwright.modes.cluster.control.atomic_migration import await_running
+from shardwright.modes.cluster.control.import_tasks import await_tasks
 from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
@@ -22,8 +23,10 @@ def await_earlier_run(topology: Topology, state: ClusterState, context: RunConte
     """Wait until no node shakes hands or migrates slots. Returns whether any did; `state` is outdated then."""
     sources = [n.seat for n in state.nodes.values() if n.slots and supports(n.view, Capability.ATOMIC_SLOT_MIGRATION)]
     migrated = bool(sources) and await_running(sources, context.transport, context.clock, context.progress)
+    if importing := [seat for seat, view in state.views.items() if view.migrating]:
+        await_tasks(importing, context)
     if not _shakes_hands(state):
-        return migrated
+        return migrated or bool(importing)
     wait = Wait(context.clock, HANDSHAKE_LIMIT, 0.1)
     wait.still_missing(lambda: _shakes_hands(read_state(topology, context.transport)))
     return True

@@ -33,7 +33,10 @@ def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
     """
     if not state.agreed:
         return
-    primaries = {seat: node for seat, node in state.nodes.items() if node.role is Role.PRIMARY and node.view.keys}
+    moving = [seat for seat, view in state.views.items() if view.migrating or view.trimming]
+    yield from map(_moving, moving)
+    holders = (node for node in state.nodes.values() if node.role is Role.PRIMARY and node.view.keys)
+    primaries = {node.seat: node for node in holders if node.seat not in moving}
     closed = state.covered - SlotSet.of(*(slot.slot for slot in state.open_slots))
     owned, loads = {e: n.slots for e, n in primaries.items()}, {e: n.view.load for e, n in primaries.items()}
     for seat, outside in count_outside(owned, loads, transport, TIMEOUT).items():
@@ -80,6 +83,12 @@ def _unlocated(holder: Seat, keys: int) -> Finding:
         "CLUSTER SETSLOT SLOT IMPORTING ID-OF-ITS-OWNER  then deploy again. See  shardwright explain keys-hidden"
     )
     return Finding("keys-hidden", Severity.ERROR, str(holder), message, hint)
+
+
+def _moving(seat: Seat) -> Finding:
+    message = f"{seat} is moving slots, so its keys were not counted, and may not have been compared with their copies"
+    hint = "a deploy waits until that ends; see  shardwright explain keys-uncounted"
+    return Finding("keys-uncounted", Severity.WARNING, str(seat), message, hint)
 
 
 def _uncounted(seat: Seat, why: str) -> Finding:

@@ -9,7 +9,7 @@ from shardwright.modes.cluster.control.migrate_errors import MIGRATE_MS, PATIENT
 from shardwright.modes.cluster.election_times import node_timeout
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.rates import BY_KEY
-from shardwright.modes.cluster.server_features import moves_atomically
+from shardwright.modes.cluster.server_features import can_import_slots, moves_atomically
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.large_keys import SizeLimit, large_key_findings
@@ -20,7 +20,8 @@ def large_keys(topology: Topology, state: ClusterState, context: RunContext) -> 
     """See `large_key_findings`."""
     primaries = {seat: node.view for seat, node in state.nodes.items() if node.role is Role.PRIMARY and node.slots}
     limit = _move_limit(topology)
-    limits = {seat: limit for seat, view in primaries.items() if not moves_atomically(view)}
+    importing = can_import_slots(state.views.values())
+    limits = {seat: limit for seat, view in primaries.items() if not importing and not moves_atomically(view)}
     loads = {seat: view.load for seat, view in primaries.items()}
     return large_key_findings(topology.name, loads, limits, context.transport, context.progress, deep=context.deep)
 

@@ -28,6 +28,11 @@ TIMEOUT = 5.0
 _LAG = re.compile(r"^slave\d+:.*\bstate=online\b.*\blag=(\d+)", re.MULTILINE)
 
 
+def replica_lags(info: str) -> list[int]:
+    """Seconds since each replica that has its full copy last reported, from a primary's ``INFO replication``."""
+    return [int(lag) for lag in _LAG.findall(info)]
+
+
 class ReplicationWatch:
     """Watches the links of the primaries in one move. A link that outlasts a pause causes no further one."""
 
@@ -55,6 +60,6 @@ class ReplicationWatch:
         for seat, answer in answers.items():
             if isinstance(answer, Silence) or isinstance(answer[0], ReplyError):
                 return []
-            if any(int(lag) >= STALLED for lag in _LAG.findall(text_of(answer[0]))):
+            if any(lag >= STALLED for lag in replica_lags(text_of(answer[0]))):
                 stalled.append(seat)
         return stalled

@@ -4,7 +4,7 @@ So they follow the new primary after a failover.
 
 Deploys set `cluster-allow-replica-migration no`, so that servers do not move replicas by themselves. With `no`, a Redis
 primary follows its successor after a failover only if that claims exactly the slots that the old primary owned. During
-a move by key, the target may take some of these slots at the same moment. Then the old primary stays a primary and
+a move, the target may take some of these slots at the same moment. Then the old primary stays a primary and
 deletes the keys of the slots that it lost, or crashes (Redis 8.0). With `yes`, it follows the node that takes its last
 slot. So sources run with `yes` during a move.
 
@@ -41,14 +41,14 @@ def allow_replica_migration_phase(
 ) -> Phase | None:
     """The phase before `moving`.
 
-    It changes the setting on nodes that give away some of their slots key by key, but not all, and on those that must
-    not move by themselves.
+    It changes the setting on nodes that give away some of their slots, but not all, and on those that must not move by
+    themselves.
     """
     given: dict[Seat, SlotSet] = {}
     for step in steps_of(moving):
         if isinstance(step, FinishSlot):
             given[step.node] = given.get(step.node, SlotSet()) | SlotSet.of(step.slot)
-        elif isinstance(step, MigrateSlots) and not step.atomic:
+        elif isinstance(step, MigrateSlots):
             given[step.node] = given.get(step.node, SlotSet()) | step.slots
     sources = [seat for seat, slots in sorted(given.items()) if _would_stay_primary(state.nodes[seat], slots)]
     migrates = dict(topology.settings).get(SETTING) == "yes"

@@ -100,7 +100,8 @@ def still_settling(state: ClusterState) -> str:
     """What the servers are about to detect or repair by themselves, in words; empty if there is nothing.
 
     Examples: not all nodes have noticed yet that a node is down; a failed primary has a replica that will take over; a
-    replica has taken over, but not all nodes know it; a primary comes back after its replica took over.
+    replica has taken over, but not all nodes know it; a primary comes back after its replica took over; a
+    source deletes the keys that have moved.
     """
     for stranger in state.strangers:
         if is_gone(state, stranger) or heir_of(state, stranger):
@@ -117,6 +118,8 @@ def still_settling(state: ClusterState) -> str:
             return f"{' and '.join(map(str, heirs))} took over from {name}, and not all nodes have heard of it yet"
     if pair := held_above_copy(state):
         return f"{pair[0].seat} has started without data, and {pair[1].seat} still follows it"
+    if trimming := [seat for seat, node in state.nodes.items() if node.view.trimming]:
+        return f"{trimming[0]} is deleting the keys of slots that it does not own"
     for dispute in () if rivals_phase(state) else state.disputes:
         if any(group.issuperset(dispute.claimants) for group in state.groups):
             return (

@@ -40,6 +40,7 @@ def spare_members(topology: Topology, state: ClusterState) -> list[NodeState]:
 def _keys(node: NodeState) -> int:
     """Keys that the reset would delete for good.
 
-    The keys of replicas are copies, and slots that the node owns have moved away by then.
+    The keys of replicas are copies, and slots that the node owns have moved away by then. A run waits for a node
+    that is trimming its keys.
     """
-    return 0 if node.role is Role.REPLICA or node.slots else node.view.keys
+    return 0 if node.role is Role.REPLICA or node.slots or node.view.trimming else node.view.keys

@@ -111,7 +111,9 @@ def _hazard(node: NodeState, state: ClusterState) -> Hazard | None:
         text = f"{node.seat} holds {view.keys:,} keys of an unfinished restore: run that again, or they are deleted"
         return Hazard(HazardKind.RESETS_NONEMPTY_NODE, str(node.seat), text)
     alone = not node.knows
-    idle = node.role is Role.PRIMARY and not node.slots and not alone and sum(view.stray.values()) < view.keys
+    moving = view.migrating or view.trimming  # then the owner of their slots has these keys
+    unexplained = not moving and sum(view.stray.values()) < view.keys
+    idle = node.role is Role.PRIMARY and not node.slots and not alone and unexplained
     if view.keys and (alone or idle):
         place = "knows no other node" if alone else "is a primary without slots"
         return Hazard(

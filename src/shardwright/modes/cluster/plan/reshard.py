@@ -19,9 +19,10 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, SlotSet
 from shardwright.model.wording import count
+from shardwright.modes.cluster.plan.functions import has_libraries_of
 from shardwright.modes.cluster.plan.slot_moves import Move, plan_moves
 from shardwright.modes.cluster.plan.slot_owners import Assignment
-from shardwright.modes.cluster.server_features import databases, moves_atomically
+from shardwright.modes.cluster.server_features import can_import_slots, databases, moves_atomically
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.server.limits import memory_limit
@@ -53,7 +54,8 @@ def reshard_phase(
         return None, ()
     found = plan_moves(order, owned, quotas)
     _require_memory(found, state)
-    steps = tuple(_step(move, state) for move in found)
+    importing = can_import_slots(state.views.values())
+    steps = tuple(_step(move, state, importing) for move in found)
     phase = Phase("move slots", steps, Until.MOVED, 60.0 + len(state.nodes))
     return phase, (*_hazards(found, topology), *_left_behind(steps, state))
 
@@ -87,11 +89,16 @@ def _worth_it(owned: Mapping[Seat, SlotSet], quotas: Mapping[Seat, int]) -> bool
     return False
 
 
-def _step(move: Move, state: ClusterState) -> MigrateSlots:
-    """Plan an atomic migration if both ends can do one."""
+def _step(move: Move, state: ClusterState, importing: bool) -> MigrateSlots:
+    """Plan an atomic migration if both ends can do one, or if the cluster is `importing` slots.
+
+    An import also loads the source's functions on the target, and replaces those of the same name. So it is planned only
+    if that changes nothing.
+    """
     source, target = state.nodes[move[0]], state.nodes[move[1]]
-    atomic = moves_atomically(source.view) and moves_atomically(target.view)
-    return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view))
+    imported = importing and has_libraries_of(target, source, state)
+    atomic = imported or (moves_atomically(source.view) and moves_atomically(target.view))
+    return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view), imported)
 
 
 def _hazards(found: Sequence[Move], topology: Topology) -> Iterator[Hazard]:
