@@ -1,11 +1,10 @@
-"""Measures the time to move a quarter of the slots to a fourth primary: shardwright against the cli's rebalance.
+"""Measures the time to move a quarter of the slots to a fourth shard: shardwright against the cli's rebalance.
 
-    python -m benchmarks.moving --cli PATH [--server PATH] [--keys 1000000] [--big 1000] [--rounds 3] [--keep]
+    python -m benchmarks.moving [--keys 1000000 10000000] [--engines redis-8.8 valkey-9.1] [--rounds 3] [--keep]
 
-In each round, there are three ways, each with new servers: shardwright key by key, shardwright with atomic migration
-(if the servers support it), and ``CLI --cluster rebalance --cluster-use-empty-masters`` with its defaults. At the
-start, the cluster is formed, and the fourth primary has no slots. A run ends when the fourth primary has a quarter of
-the slots in the view of every node.
+In each round, each way gets new servers: ``CLI --cluster rebalance --cluster-use-empty-masters`` with its defaults,
+shardwright key by key, and shardwright with atomic migration if the servers support it. Each shard has a replica, and
+the servers have the settings of a default cluster.yml. At the start, the fourth shard has joined, but has no slots.
 
 Meanwhile, a client in its own process reads and writes small keys. Its p99 is measured only during the move.
 """
@@ -14,169 +13,226 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import select
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import replace
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
-from unittest.mock import patch
 
 import redis
 from tests.kit import clusters
-from tests.kit.servers import LocalAddresses, Servers
+from tests.kit.ports import block
+from tests.kit.releases import NAMES, release, version
+from tests.kit.servers import Servers
+from tests.kit.waiting import wait_for
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
-from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.plan import reshard
-from shardwright.modes.cluster.server_features import supports
-from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.run_context import RunContext
+from shardwright.engines import engine_of
+from shardwright.engines.product import Capability
+from shardwright.engines.version import Version
+from shardwright.model.slots import SLOT_COUNT, slot_of
 
-from .common import BenchmarkError, Spread, load, run, save, table
-from .keys import fill
+from .common import ROOT, BenchmarkError, Spread, load, run, save, table, write_section
 
 QUARTER = 4096
 LIMIT = 3600.0
+PEER = "peer checkout"
+FILL = """
+local value = string.rep('x', ARGV[3])
+for n = tonumber(ARGV[1]), ARGV[2] - 1, 16384 do redis.call('SET', KEYS[1] .. n, value) end
+"""
+"""Sets one slot's share of the keys: from number ARGV[1] to below ARGV[2], of ARGV[3] bytes. KEYS[1] has its hash tag."""
+Runs = dict[str, list[dict[str, float]]]
+"""The results of each round, by way."""
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--cli", type=Path, required=True, help="redis-cli or valkey-cli")
-    parser.add_argument("--server", type=Path, help="server binary; the bundled Valkey without it")
-    parser.add_argument("--keys", type=int, default=1_000_000, help="keys of 100 bytes")
-    parser.add_argument("--big", type=int, default=1_000, help="keys of 1 MB")
+    parser.add_argument("--engines", nargs="+", choices=NAMES, default=["redis-8.8", "valkey-9.1"])
+    parser.add_argument("--server", type=Path, help="a server binary, instead of --engines")
+    parser.add_argument("--cli", type=Path, help="redis-cli or valkey-cli; default: the one beside the server")
+    parser.add_argument("--keys", type=int, nargs="+", default=[1_000_000, 10_000_000], help="keys of 100 bytes")
+    parser.add_argument("--big", type=int, default=0, help="keys of 1 MB")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--port", type=int, default=18_400)
-    parser.add_argument("--keep", action="store_true")
+    parser.add_argument("--peer", type=Path, help="a checkout of another release with its .venv; its rows are not kept")
+    parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
-    found: dict[str, list[dict[str, float]]] = {}
-    for number in range(options.rounds):
-        for name in ("cli", "by key", "atomic"):
-            if name == "atomic" and options.server and "redis" in str(options.server):
-                continue
-            row = measure(name, options)
-            found.setdefault(name, []).append(row)
-            print(f"round {number + 1}: {name}: {row}, load {load()}", flush=True)
+    binaries = [options.server] if options.server else [release(*name.split("-")) for name in options.engines]
+    begun = load()
+    found = {(binary, keys): rounds(binary, keys, options) for binary in binaries for keys in options.keys}
     print(report(found))
     if options.keep:
-        about = {
-            "keys": options.keys,
-            "big": options.big,
-            "server": str(options.server or "bundled").rpartition("/")[2],
-        }
-        print(save("moving", {"about": about, "runs": found}))
+        ours = {case: {way: rows for way, rows in runs.items() if way != PEER} for case, runs in found.items()}
+        large = f" Also {options.big:,} keys of 1 MB." if options.big else ""
+        write_section("moving", f"{options.rounds} rounds; load {begun} at the start.{large}\n\n{report(ours)}")
+        results = {f"{title(binary)}, {keys} keys": runs for (binary, keys), runs in ours.items()}
+        print(save("moving", {"load": begun, "big": options.big, "runs": results}))
 
 
-def report(found: dict[str, list[dict[str, float]]]) -> str:
-    """The medians, and how many times longer the cli takes in each round."""
+def product(binary: Path) -> str:
+    return "redis" if "redis" in binary.name else "valkey"
+
+
+def title(binary: Path) -> str:
+    return f"{product(binary).title()} {version(binary)}"
+
+
+def rounds(binary: Path, keys: int, options: argparse.Namespace) -> Runs:
+    """Let the ways take turns."""
+    engine, series = engine_of(product(binary)), Version.parse(version(binary))
+    atomic = engine.can(Capability.ATOMIC_SLOT_MIGRATION, series) or engine.can(Capability.ATOMIC_SLOT_IMPORT, series)
+    found: Runs = {}
+    for number in range(options.rounds):
+        for way in ("cli", "by key", *["atomic"] * atomic, *[PEER] * bool(options.peer)):
+            row = measure(way, binary, keys, options)
+            found.setdefault(way, []).append(row)
+            print(f"{title(binary)}, {keys:,} keys, round {number + 1}: {way}: {row}, load {load()}", flush=True)
+    return found
+
+
+def report(found: dict[tuple[Path, int], Runs]) -> str:
+    """The medians, and how many times longer the cli and a move by key take in each round."""
+    figures = {"seconds": "s", "cpu": "tool's CPU, s", "server_cpu": "servers' CPU, s", "memory": "tool's peak, MB"}
+    figures |= {"p99_ms": "p99, ms", "max_ms": "longest call, ms"}
     rows = []
-    for name, runs in found.items():
-        ratio = Spread.of(c["seconds"] / r["seconds"] for c, r in zip(found["cli"], runs, strict=True))
-        cells = [
-            Spread.of(r[k] for r in runs).text(2) for k in ("seconds", "before_p99_ms", "p99_ms", "max_ms", "calls")
-        ]
-        rows.append([name, *cells, ratio.text()])
-    return table(
-        ["way", "s", "p99 before, ms", "p99 during, ms", "longest, ms", "calls during", "cli's time / this"], rows
-    )
+    for (binary, keys), runs in found.items():
+        for way, own in runs.items():
+            cells = [Spread.of(row[name] for row in own).text() for name in figures]
+            for other in ("cli", "by key"):
+                ratios = (theirs["seconds"] / ours["seconds"] for theirs, ours in zip(runs[other], own, strict=True))
+                cells.append(Spread.of(ratios).text())
+            rows.append([title(binary), f"{keys:,}", way, *cells])
+    return table(["servers", "keys", "way", *figures.values(), "cli's time / this", "time by key / this"], rows)
 
 
-def measure(name: str, options: argparse.Namespace) -> dict[str, float]:
-    """Move slots once on new servers. Returns the seconds, and the results of the client."""
-    with tempfile.TemporaryDirectory() as directory:
-        ports = range(options.port, options.port + 4)
-        with Servers(Path(directory), ports, binary=options.server) as servers:
-            transport = RespTransport(LocalAddresses())
-            try:
-                return _measure(name, options, servers, transport)
-            finally:
-                transport.close()
-
-
-def _measure(name: str, options: argparse.Namespace, servers: Servers, transport: RespTransport) -> dict[str, float]:
-    three, four = wanted(servers, 3), wanted(servers, 4)
-    context = RunContext(transport, RealClock())
-    converge(three, context)
-    converge_without_slots(servers, transport)
-    fill(three, transport, options.keys, options.big)
-    keys = held(servers)
-    with client(options.port) as saw:
-        time.sleep(2)
-        saw.mark()
-        begun = time.monotonic()
-        if name == "cli":
-            words = [options.cli, "--cluster", "rebalance", f"127.0.0.1:{options.port}", "--cluster-use-empty-masters"]
-            done = run(words, limit=LIMIT)
-            if done.code:
-                raise BenchmarkError(done.text[-2000:])
-        else:
-            with forced(name):
-                converge(four, context)
-        while not moved(four, transport):
-            time.sleep(0.01)
-        seconds = time.monotonic() - begun
-        saw.mark()
-    if held(servers) < keys:
-        raise BenchmarkError(f"{name}: keys were lost")
+def measure(way: str, binary: Path, keys: int, options: argparse.Namespace) -> dict[str, float]:
+    """Move slots once on new servers. Returns times, memory, and the results of the client."""
+    with tempfile.TemporaryDirectory() as name, block() as ports, Servers(Path(name), ports[:8], binary=binary) as made:
+        servers = [clusters.client(server.port) for server in made.servers]
+        converge_to(3, made, Path(name), "atomic", ROOT)
+        join_fourth_shard(made)
+        fill(servers[:6], keys, options.big)
+        wait_for(lambda: is_quiet(servers), "replicas and files have all keys", LIMIT)
+        held, cpu = key_count(servers), server_cpu(servers)
+        with client(ports[0]) as saw:
+            time.sleep(2)
+            saw.mark()
+            if way == "cli":
+                row = rebalance(options.cli or binary.with_name(f"{product(binary)}-cli"), ports[0])
+            else:
+                row = converge_to(4, made, Path(name), way, options.peer if way == PEER else ROOT)
+            saw.mark()
+        row["server_cpu"] = server_cpu(servers) - cpu
+        wait_for(lambda: all(map(sees_quarters, servers)), "each shard has a quarter of the slots")
+        if key_count(servers) < held:
+            raise BenchmarkError(f"{way}: keys were lost")
     before, during = saw.parts
-    return {
-        "seconds": round(seconds, 3),
-        "before_p99_ms": p99(before),
-        "p99_ms": p99(during),
-        "max_ms": round(max(during, default=0) * 1000, 1),
-        "calls": len(during),
-    }
+    row |= {"before_p99_ms": p99(before), "p99_ms": p99(during), "max_ms": max(during, default=0) * 1000}
+    return {name: round(value, 2) for name, value in row.items()}
 
 
-def forced(way: str) -> AbstractContextManager[object]:
-    """With `by key`, plans inside this context move slots key by key, even if the servers support atomic migration.
-
-    For any other way, the plan decides.
-    """
-    return patch.object(reshard, supports.__name__, return_value=False) if way == "by key" else nullcontext()
-
-
-def wanted(servers: Servers, shards: int) -> Topology:
-    nodes = [replace(server.seat, host=f"h{n}") for n, server in enumerate(servers.servers[:shards])]
-    quotas = [16_384 // shards + (n < 16_384 % shards) for n in range(shards)]
-    found = tuple(
-        Shard(f"shard-{n}", (node,), quota) for n, (node, quota) in enumerate(zip(nodes, quotas, strict=True))
-    )
-    return Topology("moving", found, product="redis" if "redis" in str(servers[0].binary) else "valkey")
-
-
-def converge_without_slots(servers: Servers, transport: RespTransport) -> None:
-    """Add the fourth server to the cluster, without any slots."""
-    meet = [("CLUSTER", "MEET", "127.0.0.1", s.port, s.endpoint.bus_port) for s in servers.servers[:3]]
-    transport.ask({servers[3].seat: [("CLUSTER", "SET-CONFIG-EPOCH", 9), *meet]}, timeout=5)
-    four = wanted(servers, 4)
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
-        state = read_state(four, transport)
-        if (
-            state.agreed
-            and len(state.nodes) == 4
-            and all(n.view.cluster_ok and len(n.knows) == 3 for n in state.nodes.values())
-        ):
-            return
-        time.sleep(0.1)
-    raise BenchmarkError("the fourth server was not taken in")
+def converge_to(shards: int, made: Servers, directory: Path, way: str, checkout: Path) -> dict[str, float]:
+    """Let the shardwright of `checkout` make so many shards of the first servers."""
+    servers = made.servers[: 2 * shards]
+    hosts = [
+        {"name": "here", "address": "127.0.0.1", "connect": "@local", "ports": [server.port for server in servers]}
+    ]
+    spec = {"name": "moving", "engine": product(servers[0].binary), "shards": shards, "hosts": hosts}
+    file = directory / "cluster.yml"
+    file.write_text(json.dumps(spec | {"spread": "none"}), encoding="utf-8")
+    python = sys.executable if checkout == ROOT else checkout / ".venv/bin/python"
+    words = [python, "-P", ROOT / "benchmarks/move_slots.py", file, way]
+    done = run(words, env={**os.environ, "PYTHONPATH": str(checkout / "src")}, limit=LIMIT)
+    if done.code:
+        raise BenchmarkError(done.text[-2000:])
+    return {**json.loads(done.text.splitlines()[-1]), "memory": done.memory}
 
 
-def held(servers: Servers) -> int:
-    """The number of keys on all servers."""
-    return sum(clusters.client(server.port).dbsize() for server in servers.servers)
+def rebalance(cli: Path, port: int) -> dict[str, float]:
+    done = run([cli, "--cluster", "rebalance", f"127.0.0.1:{port}", "--cluster-use-empty-masters"], limit=LIMIT)
+    if done.code:
+        raise BenchmarkError(done.text[-2000:])
+    return {"seconds": done.wall, "cpu": done.cpu, "memory": done.memory}
 
 
-def moved(four: Topology, transport: RespTransport) -> bool:
-    state = read_state(four, transport)
-    return state.agreed and all(abs(len(n.slots) - QUARTER) <= 2 for n in state.nodes.values())
+def join_fourth_shard(made: Servers) -> None:
+    """Add the last two servers as a primary without slots and its replica, with the settings of the first server."""
+    servers = [clusters.client(server.port) for server in made.servers]
+    settings, untouched = servers[0].config_get("*"), servers[6].config_get("*")
+    own = ("port", "dir", "pidfile")
+    for epoch, server in enumerate(servers[6:], 20):
+        for name, value in settings.items():
+            if value != untouched[name] and name not in (*own, "replicaof", "slaveof"):
+                server.config_set(name, value)
+        server.execute_command("CLUSTER", "SET-CONFIG-EPOCH", epoch)
+    for server in servers[6:]:
+        for other in made.servers:
+            server.execute_command("CLUSTER", "MEET", "127.0.0.1", other.port)
+    wait_for(lambda: all(len(clusters.nodes_of(s)) == len(clusters.met(s)) == 8 for s in servers), "all have met", 60)
+    primary = servers[6].execute_command("CLUSTER", "MYID")
+    servers[7].execute_command("CLUSTER", "REPLICATE", primary)
+
+    def is_known(server: redis.Redis) -> bool:
+        return any(row["primary"] == primary for row in clusters.nodes_of(server).values())
+
+    wait_for(lambda: all(map(is_known, servers)) and is_quiet(servers), "the fourth shard has its replica", 60)
+
+
+def fill(servers: list[redis.Redis], small: int, large: int) -> None:
+    """Set `small` keys of 100 bytes and `large` keys of 1 MB, by a script on each primary."""
+    tags: dict[int, str] = {}
+    for number in count():
+        tags.setdefault(slot_of(b"%d" % number), f"{{{number}}}")
+        if len(tags) == SLOT_COUNT:
+            break
+
+    def fill_one(server: redis.Redis) -> None:
+        (slots,) = (row["slots"] for row in clusters.nodes_of(server).values() if row["myself"])
+        pipeline, script = server.pipeline(transaction=False), server.script_load(FILL)
+        for position, slot in enumerate(slots):
+            first = slot * 5_003 % SLOT_COUNT  # spreads fewer keys than slots over all shards
+            pipeline.evalsha(script, 1, f"{tags[slot]}k", first, small, 100)
+            pipeline.evalsha(script, 1, f"{tags[slot]}b", first, large, 1_000_000)
+            if position % 50 == 49:
+                pipeline.execute()
+                server.wait(1, 5_000)
+        pipeline.execute()
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(fill_one, servers))
+    if key_count(servers) != small + large:
+        raise BenchmarkError(f"the servers have {key_count(servers):,} keys")
+
+
+def is_quiet(servers: list[redis.Redis]) -> bool:
+    """Whether all replicas have their keys, and no server writes a file."""
+    infos = [server.info() for server in servers]
+    replicas = [info for info in infos if info["role"] == "slave"]
+    copied = sum(info.get("db0", {}).get("keys", 0) for info in replicas) == key_count(servers)
+    forks = ("rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
+    linked = all(info["master_link_status"] == "up" for info in replicas)
+    return linked and copied and not any(info[name] for info in infos for name in forks)
+
+
+def key_count(servers: list[redis.Redis]) -> int:
+    """The number of keys on all primaries."""
+    return sum(server.dbsize() for server in servers if server.info("replication")["role"] == "master")
+
+
+def server_cpu(servers: list[redis.Redis]) -> float:
+    """The CPU seconds of all servers so far, with their forks."""
+    names = ("used_cpu_sys", "used_cpu_user", "used_cpu_sys_children", "used_cpu_user_children")
+    return sum(info[name] for info in (server.info("cpu") for server in servers) for name in names)
+
+
+def sees_quarters(server: redis.Redis) -> bool:
+    sizes = [len(row["slots"]) for row in clusters.nodes_of(server).values() if row["slots"]]
+    return len(sizes) == 4 and all(abs(size - QUARTER) <= 2 for size in sizes)
 
 
 class Saw:

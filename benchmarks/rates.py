@@ -4,7 +4,7 @@
 
 First, a quarter of the slots moves from three primaries to a fourth: without keys, with many small keys, and with a few
 large ones. This is done key by key, and atomically if the servers support it. The rates are for a single source: key by
-key, the three sources take turns; atomically, they work at the same time.
+key, and with Redis's imports, the three sources take turns; on Valkey, they work at the same time.
 
 Then a replica is added to a primary, without data and with 200 MB. The replica takes over by a failover, and the old
 primary restarts empty as its replica. The results are medians.
@@ -19,24 +19,26 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from tests.kit.servers import LocalAddresses, Servers
+from tests.kit.releases import version
+from tests.kit.servers import LocalAddresses, Servers, bundled_binary
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport
+from shardwright.engines import engine_of
+from shardwright.engines.product import Capability
+from shardwright.engines.version import Version
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.observe import read_state
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.run_context import RunContext
 
-from .common import Spread, load, table
+from .common import BenchmarkError, Spread, load, table
 from .keys import fill
-from .moving import converge_without_slots, forced, wanted
+from .move_slots import forced
 
 MOVED = 1 / 4
 """Share of the slots and keys that move."""
-AT_ONCE = {"by key": 1, "atomic": 3}
-"""How many sources move their part at the same time."""
 SMALL = (120_000, 0)
 LARGE = (0, 240)
 COPIED = 200
@@ -49,12 +51,18 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=18_460)
     parser.add_argument("--without-moves", action="store_true", help="replicas, failovers and starts alone")
     options = parser.parse_args()
-    redis = "redis" in str(options.server or "")
+    binary = options.server or bundled_binary()
+    engine, series = engine_of("redis" if "redis" in binary.name else "valkey"), Version.parse(version(binary))
+    at_once = {"by key": 1}
+    if engine.can(Capability.ATOMIC_SLOT_MIGRATION, series):
+        at_once["atomic"] = 3
+    elif engine.can(Capability.ATOMIC_SLOT_IMPORT, series):
+        at_once["imported"] = 1
     found: dict[str, list[float]] = {}
     for _ in range(options.rounds):
-        for way in () if options.without_moves else ("by key",) if redis else ("by key", "atomic"):
+        for way in () if options.without_moves else at_once:
             empty, small, large = (moving_seconds(options, way, what) for what in ((0, 0), SMALL, LARGE))
-            share = MOVED / AT_ONCE[way]
+            share = MOVED / at_once[way]
             found.setdefault(f"{way}: slots/s", []).append(16_384 * share / empty)
             found.setdefault(f"{way}: keys/s", []).append(SMALL[0] * share / max(small - empty, 1e-3))
             found.setdefault(f"{way}: MB/s", []).append(LARGE[1] * share / max(large - empty, 1e-3))
@@ -63,6 +71,33 @@ def main() -> None:
                 found.setdefault(f"{megabytes} MB: {name}", []).append(value)
         print({name: round(values[-1], 2) for name, values in found.items()}, f"load {load()}", flush=True)
     print(table(["what", "median"], [[name, Spread.of(v).text(2)] for name, v in found.items()]))
+
+
+def wanted(servers: Servers, shards: int) -> Topology:
+    nodes = [replace(server.seat, host=f"h{n}") for n, server in enumerate(servers.servers[:shards])]
+    quotas = [16_384 // shards + (n < 16_384 % shards) for n in range(shards)]
+    found = tuple(
+        Shard(f"shard-{n}", (node,), quota) for n, (node, quota) in enumerate(zip(nodes, quotas, strict=True))
+    )
+    return Topology("moving", found, product="redis" if "redis" in str(servers[0].binary) else "valkey")
+
+
+def converge_without_slots(servers: Servers, transport: RespTransport) -> None:
+    """Add the fourth server to the cluster, without any slots."""
+    meet = [("CLUSTER", "MEET", "127.0.0.1", s.port, s.endpoint.bus_port) for s in servers.servers[:3]]
+    transport.ask({servers[3].seat: [("CLUSTER", "SET-CONFIG-EPOCH", 9), *meet]}, timeout=5)
+    four = wanted(servers, 4)
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
+        state = read_state(four, transport)
+        if (
+            state.agreed
+            and len(state.nodes) == 4
+            and all(n.view.cluster_ok and len(n.knows) == 3 for n in state.nodes.values())
+        ):
+            return
+        time.sleep(0.1)
+    raise BenchmarkError("the fourth server was not taken in")
 
 
 def moving_seconds(options: argparse.Namespace, way: str, keys: tuple[int, int]) -> float:
