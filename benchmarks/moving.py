@@ -197,7 +197,8 @@ def fill(servers: list[redis.Redis], small: int, large: int) -> None:
         for position, slot in enumerate(slots):
             first = slot * 5_003 % SLOT_COUNT  # spreads fewer keys than slots over all shards
             pipeline.evalsha(script, 1, f"{tags[slot]}k", first, small, 100)
-            pipeline.evalsha(script, 1, f"{tags[slot]}b", first, large, 1_000_000)
+            if first < large:
+                pipeline.evalsha(script, 1, f"{tags[slot]}b", first, large, 1_000_000)
             if position % 50 == 49:
                 pipeline.execute()
                 server.wait(1, 5_000)

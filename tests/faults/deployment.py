@@ -56,6 +56,10 @@ class Deployment:
         return [self.first_port + number for number in range(8 if self.sharded else 1 + self.replicas)]
 
     @property
+    def imports_slots(self):
+        return self.options.engine == "redis-8.8" and "imports" not in self.options.without
+
+    @property
     def sentinels(self):
         return [] if self.sharded else [port + 20_000 for port in self.ports[:3]]
 

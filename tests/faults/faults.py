@@ -68,7 +68,11 @@ class Fault:
         if self.name == "older-disk":
             _take_snapshots(deployment)
             time.sleep(0.5)
-        while command and command.running and sum(bool(re.search(work, line)) for line in output) < self.lines:
+        moves = deployment.sharded and "move slots" in work and self._wanted(deployment) == "target"
+        lines = self.lines
+        if moves and deployment.imports_slots:  # a move prints few lines
+            work, lines = "atomic migration", 1 + self.lines % 5
+        while command and command.running and sum(bool(re.search(work, line)) for line in output) < lines:
             time.sleep(0.01)
         time.sleep(self.delay)
         late = " (after the command)" if command and not command.running else ""
@@ -81,7 +85,6 @@ class Fault:
             return self.name + late, 0
         role, port = self._victim(deployment, output)
         end = time.monotonic() + 10
-        moves = deployment.sharded and "move slots" in work and self._wanted(deployment) == "target"
         while moves and role != "target" and command.running and time.monotonic() < end:
             time.sleep(0.1)
             role, port = self._victim(deployment, output)

@@ -198,7 +198,7 @@ class Series:
     def _slow_imports(self):
         """So few keys would move in milliseconds, and no fault would meet an import. The delay ends with the process."""
         deployment = self.deployment
-        if self.options.engine != "redis-8.8" or "imports" in self.options.without:
+        if not deployment.imports_slots:
             return
         microseconds = SLOW_SNAPSHOT * 1_000_000 // len(self.history)
         for port in deployment.ports:
