@@ -77,9 +77,12 @@ def preview_without_backup(session: Session) -> None:
 def _open(session: Session) -> SetReader:
     """Open the backup. `require_possible` compares the checksums, except those that hosts will compare.
 
-    But if the run may give up an export, the backup must be known to be whole before that.
+    Nothing is gained by that for pods, or servers on this machine. And if the run may give up an export, the backup must be
+    known to be whole before that.
     """
-    return open_backup(session, defer=not session.request.remount)
+    spec = session.environment.spec
+    remote = spec.kubernetes is None and all(host.connect != "@local" for host in spec.hosts)
+    return open_backup(session, defer=remote and not session.request.remount)
 
 
 @dataclass(kw_only=True)
@@ -133,8 +136,7 @@ class _Rebuild(Deploy):
             return ""
         seeds = seeds_of(self.wanted, session.request.primary).choose(snapshots)
         readers = likely_readers(source, files, seeds)
-        elsewhere = [seat for seat in readers if files.host_of(seat).spec.connect != "@local"]
-        check_deferred(source, (seeds[seat] for seat in seeds if seat not in elsewhere), session.progress)
+        check_deferred(source, (seeds[seat] for seat in seeds if seat not in readers), session.progress)
         return route(source, seeds, readers, done=False)
 
     @property
