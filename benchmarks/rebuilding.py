@@ -68,6 +68,7 @@ def main() -> None:
                     reinstall(lab, site, way, folder)
                     copy_plainly(site.hosts, way, folder, ours[way])
                     rebuild(SHARDWRIGHT, site, folder, options.keys, ours[way], wanted=way)
+                    print(way, {name: round(values[-1], 2) for name, values in ours[way].items()}, flush=True)
                     if options.peer:
                         reinstall(lab, site, way, folder)
                         rebuild(options.peer / ".venv/bin/shardwright", site, folder, options.keys, theirs[way])
@@ -195,6 +196,7 @@ def rebuild(program: Path, site: Deployed, folder: Path, keys: int, figures: Fig
     words = [program, "restore", ".", "--from", folder, *key]
     with subprocess.Popen(words, **given, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         late = threading.Timer(LIMIT, process.kill)
+        late.daemon = True  # after Ctrl-C, it must not keep this process alive
         late.start()
         lines = [(time.monotonic() - began, line.rstrip()) for line in process.stdout]
         late.cancel()
