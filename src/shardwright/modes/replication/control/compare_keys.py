@@ -39,9 +39,9 @@ from shardwright.waiting import Wait
 
 BATCH = 200
 """Keys or elements in one command of the closer look."""
-SCANNED = 2_500
+SCANNED = 2_000
 """Approximate number of names in one reply."""
-BUDGET = 3_700
+BUDGET = 3_000
 """See `BatchDigests`. A client may have to wait for one such call."""
 STRING_PIECE = 256 * 1024
 COUNT_TRIES = 20

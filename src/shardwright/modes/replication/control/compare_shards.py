@@ -14,7 +14,7 @@ from shardwright.modes.replication.control.compare_keys import KeyComparison
 
 AT_ONCE = 16
 """Shards at a time. More would only wait for this process."""
-TELL_SECONDS = 0.5
+TELL_SECONDS = 2.0
 
 
 def side_by_side(
