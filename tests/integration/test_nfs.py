@@ -5,6 +5,8 @@ A guest is slow where the machine is busy. So it runs the scripts of a deploy th
 
 from __future__ import annotations
 
+import hashlib
+import os
 import re
 import shutil
 import subprocess
@@ -17,13 +19,18 @@ from tests.kit.lab import Lab
 from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.guest_connections import GuestConnections
 from tests.kit.lab.network import network_of
+from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import load
+from shardwright.errors import ShardwrightError
+from shardwright.model.backup import ShardSnapshot, SnapshotCounts
+from shardwright.model.slots import ALL_SLOTS
 from shardwright.platforms.hosts.changes.change_script import BatchResult, batch_script, read_result
 from shardwright.platforms.hosts.changes.plan import Stage, changes
 from shardwright.platforms.hosts.control.check_storage import measure
 from shardwright.platforms.hosts.control.host_access import HostAccess
 from shardwright.platforms.hosts.control.host_shell import HostShell
+from shardwright.platforms.hosts.control.shared_backup import SharedBackup
 from shardwright.platforms.hosts.state.host_questions import look_script
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
@@ -140,3 +147,39 @@ def test_data_on_nfs_has_the_right_owner_and_a_mark_of_its_export(lab: Lab, nfs:
         assert host.look().moved[0][1][1] == f"{nfs.address}:/export/copy-h1/trial/7001"
         assert host.guard("moved") == ""
         assert host.guard("adopt") == ""
+
+
+@pytest.mark.long
+def test_a_private_backup_is_read_as_its_owner_and_a_dead_export_is_given_up(
+    lab: Lab, nfs: NfsServer, tmp_path: Path
+) -> None:
+    network, spec = network_of(lab.home), tmp_path / "cluster.yml"
+    text = SPEC.replace("ADDRESS", network.address(1)).replace("SERVER", nfs.address)
+    spec.write_text(text.replace("use: data, path: /srv/data", "use: backup, path: /srv/backup"))
+    folder, content = nfs.directory / "h1/sets/trial-1", os.urandom(3_000_000)
+    folder.mkdir(parents=True)
+    (folder / "shard-1.rdb").write_bytes(content)
+    subprocess.run("chown -R 4321:4321 sets && chmod -R go= sets", shell=True, cwd=folder.parents[1], check=True)
+    snapshot = ShardSnapshot("shard-1", ALL_SLOTS, "", "shard-1.rdb", len(content), "", SnapshotCounts(0, 0, 0))
+    with Guest(lab.home / "guest", network, 1) as guest:
+        host, here = Host(guest, spec), Path("/mnt/elsewhere/sets/trial-1")
+        assert host.apply(Stage.MOUNTS, Stage.OWNERSHIP).failure is None
+        guest.exec(f"install -d -o {host.blueprint.user.name} {host.server.data}/.shardwright-seed")
+        guest.exec("! ls /srv/backup/sets")
+        shared = SharedBackup(host.access.spec, host.shell, here, here)
+        found = shared.find(host.host, snapshot)
+        assert found == "/srv/backup/sets/trial-1"
+
+        def copy(start: int, end: int) -> int:
+            return shared.copy(host.host, host.blueprint, host.server, found, snapshot, range(start, end))
+
+        assert copy(0, 1_000) == 1_000
+        nfs.stop()
+        assert copy(1_000, len(content)) == 1_000
+        with pytest.raises(ShardwrightError, match="no answer within 15 s"):
+            shared.find(host.host, snapshot)
+        nfs.start()
+        sizes = [1_000]
+        wait_for(lambda: sizes.append(copy(sizes[-1], len(content))) or sizes[-1] == len(content), "the rest", 300)
+        arrived = guest.exec(f"sha256sum {host.server.data}/.shardwright-seed/incoming")
+        assert arrived.startswith(hashlib.sha256(content).hexdigest())
