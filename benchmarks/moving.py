@@ -41,6 +41,7 @@ from .common import ROOT, BenchmarkError, Spread, load, run, save, table, write_
 
 QUARTER = 4096
 LIMIT = 3600.0
+WAYS = ("atomic", "by key", "cli")
 PEER = "peer checkout"
 FILL = """
 local value = string.rep('x', ARGV[3])
@@ -58,6 +59,7 @@ def main() -> None:
     parser.add_argument("--cli", type=Path, help="redis-cli or valkey-cli; default: the one beside the server")
     parser.add_argument("--keys", type=int, nargs="+", default=[1_000_000, 10_000_000], help="keys of 100 bytes")
     parser.add_argument("--big", type=int, default=0, help="keys of 1 MB")
+    parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--peer", type=Path, help="a checkout of another release with its .venv; its rows are not kept")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
@@ -86,9 +88,10 @@ def rounds(binary: Path, keys: int, options: argparse.Namespace) -> Runs:
     """Let the ways take turns."""
     engine, series = engine_of(product(binary)), Version.parse(version(binary))
     atomic = engine.can(Capability.ATOMIC_SLOT_MIGRATION, series) or engine.can(Capability.ATOMIC_SLOT_IMPORT, series)
+    ways = [way for way in options.ways if atomic or way != "atomic"] + [PEER] * bool(options.peer)
     found: Runs = {}
     for number in range(options.rounds):
-        for way in ("cli", "by key", *["atomic"] * atomic, *[PEER] * bool(options.peer)):
+        for way in ways:
             row = measure(way, binary, keys, options)
             found.setdefault(way, []).append(row)
             print(f"{title(binary)}, {keys:,} keys, round {number + 1}: {way}: {row}, load {load()}", flush=True)
@@ -104,8 +107,9 @@ def report(found: dict[tuple[Path, int], Runs]) -> str:
         for way, own in runs.items():
             cells = [Spread.of(row[name] for row in own).text() for name in figures]
             for other in ("cli", "by key"):
-                ratios = (theirs["seconds"] / ours["seconds"] for theirs, ours in zip(runs[other], own, strict=True))
-                cells.append(Spread.of(ratios).text())
+                pairs = zip(runs.get(other, ()), own, strict=False)
+                ratios = [theirs["seconds"] / ours["seconds"] for theirs, ours in pairs]
+                cells.append(Spread.of(ratios).text() if ratios else "")
             rows.append([title(binary), f"{keys:,}", way, *cells])
     return table(["servers", "keys", "way", *figures.values(), "cli's time / this", "time by key / this"], rows)
 
