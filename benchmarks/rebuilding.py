@@ -51,6 +51,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keys", type=int, default=1_000_000, help="keys of 100 bytes")
     parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--hosts", type=int, choices=(3, 6), default=6, help="with 3, there are no replicas")
     parser.add_argument("--ways", nargs="+", choices=TITLES, default=list(TITLES))
     parser.add_argument("--peer", type=Path, metavar="CHECKOUT", help="also measure this one; its rows are not kept")
     parser.add_argument("--keep", action="store_true", help="write results and the page")
@@ -60,7 +61,7 @@ def main() -> None:
     theirs: dict[str, Figures] = {way: defaultdict(list) for way in options.ways if options.peer}
     try:
         with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
-            site = Deployed(Path(directory), lab.fresh(6), "bundled")
+            site = Deployed(Path(directory), lab.fresh(options.hosts), "bundled")
             empty, sets = back_up(site, options.keys, options.ways)
             megabytes = sum(file.stat().st_size for file in snapshots(sets[options.ways[0]])) / 1e6
             for _ in range(options.rounds):
@@ -75,7 +76,7 @@ def main() -> None:
     finally:
         lab.down()
     text = (
-        f"{options.rounds} rounds, {options.keys:,} keys of 100 bytes, {megabytes:,.0f} MB of snapshots; load {began} at "
+        f"{options.rounds} rounds, {options.hosts} hosts, {options.keys:,} keys of 100 bytes, {megabytes:,.0f} MB of snapshots; load {began} at "
         f"the start. A deploy without data takes {empty:.1f} s.\n\n{report(ours, megabytes)}"
     )
     print(text)
@@ -149,7 +150,11 @@ def fill(hosts: list[LabHost], keys: int) -> None:
 
 
 def require_keys(hosts: list[LabHost], keys: int) -> None:
-    wait_for(lambda: sum(client(host.address, 6379).dbsize() for host in hosts) == 2 * keys, "all keys are there", 300)
+    wait_for(
+        lambda: sum(client(host.address, 6379).dbsize() for host in hosts) == len(hosts) // 3 * keys,
+        "all keys are there",
+        300,
+    )
 
 
 def snapshots(folder: Path) -> list[Path]:
