@@ -65,6 +65,7 @@ def run(
             [str(w) for w in words], cwd=cwd, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.STDOUT
         )
         late = threading.Timer(limit, process.kill)
+        late.daemon = True  # after Ctrl-C, the process must not wait for it
         late.start()
         _, status, used = os.wait4(process.pid, 0)
         wall = time.monotonic() - begun
