@@ -76,8 +76,8 @@ def main() -> None:
     finally:
         lab.down()
     text = (
-        f"{options.rounds} rounds, {options.hosts} hosts, {options.keys:,} keys of 100 bytes, {megabytes:,.0f} MB of snapshots; load {began} at "
-        f"the start. A deploy without data takes {empty:.1f} s.\n\n{report(ours, megabytes)}"
+        f"{options.rounds} rounds, {options.hosts} hosts, {options.keys:,} keys of 100 bytes, {megabytes:,.0f} MB of "
+        f"snapshots; load {began} at the start. A deploy without data takes {empty:.1f} s.\n\n{report(ours, megabytes)}"
     )
     print(text)
     if theirs:
