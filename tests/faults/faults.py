@@ -68,7 +68,11 @@ class Fault:
         if self.name == "older-disk":
             _take_snapshots(deployment)
             time.sleep(0.5)
-        while command and command.running and sum(bool(re.search(work, line)) for line in output) < self.lines:
+        moves = deployment.sharded and "move slots" in work and self._wanted(deployment) == "target"
+        lines = self.lines
+        if moves and deployment.imports_slots:  # a move prints few lines
+            work, lines = "atomic migration", 1 + self.lines % 5
+        while command and command.running and sum(bool(re.search(work, line)) for line in output) < lines:
             time.sleep(0.01)
         time.sleep(self.delay)
         late = " (after the command)" if command and not command.running else ""
@@ -81,7 +85,6 @@ class Fault:
             return self.name + late, 0
         role, port = self._victim(deployment, output)
         end = time.monotonic() + 10
-        moves = deployment.sharded and "move slots" in work and self._wanted(deployment) == "target"
         while moves and role != "target" and command.running and time.monotonic() < end:
             time.sleep(0.1)
             role, port = self._victim(deployment, output)
@@ -160,7 +163,7 @@ class Fault:
 
 
 def _role(deployment, port):
-    """`source` and `target` are primaries with open slots. Empty for a spare, and for a server that does not answer."""
+    """`source` and `target` are primaries that move slots. Empty for a spare, and for a server that does not answer."""
     for password in (deployment.password, deployment.wanted_password):
         with suppress(OSError, Refusal), Connection(port, password, 1.0) as server:
             if server.call("ROLE")[0] != "master":
@@ -168,7 +171,17 @@ def _role(deployment, port):
             nodes = server.call("CLUSTER", "NODES") if deployment.sharded else "\n\n"
             if nodes.count("\n") < 2:
                 return ""
-            return "target" if "-<-" in nodes else "source" if "->-" in nodes else "primary"
+            return "target" if "-<-" in nodes else "source" if "->-" in nodes else _role_in_import(server) or "primary"
+    return ""
+
+
+def _role_in_import(server):
+    """`target` or `source` while a Redis primary has an atomic import or export; else empty."""
+    with suppress(Refusal):
+        for row in server.call("CLUSTER", "MIGRATION", "STATUS", "ALL"):
+            task = dict(zip(row[::2], row[1::2], strict=True))
+            if task["state"] not in ("completed", "canceled", "failed"):
+                return "target" if task["operation"] == "import" else "source"
     return ""
 
 

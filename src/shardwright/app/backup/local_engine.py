@@ -6,8 +6,9 @@ import os
 import platform
 import re
 import subprocess
+import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -50,6 +51,23 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
         yield target / facts.server
 
 
+class LocalEngine:
+    """`local_engine` for several threads. The first one that asks unpacks it, and `held` removes it."""
+
+    def __init__(self, server: Path | None, held: ExitStack) -> None:
+        self._server, self._held = server, held
+        self._lock = threading.Lock()
+        self._found: tuple[Path, tuple[str, Version] | None] | None = None
+
+    def get(self) -> tuple[Path, tuple[str, Version] | None]:
+        """Return the server's binary, and `engine_of_program`. For errors, see `local_engine`."""
+        with self._lock:
+            if self._found is None:
+                program = self._held.enter_context(local_engine(self._server))
+                self._found = program, engine_of_program(program)
+            return self._found
+
+
 def keep_local_engine(session: Session) -> Path:
     """Like `local_engine`, but until the session's stages end. The request then names it, so it is unpacked only once."""
     program = session.resources.enter_context(local_engine(session.request.server))
@@ -63,19 +81,6 @@ def local_modules(spec: ClusterSpec) -> tuple[Module, ...]:
     A backup names its modules, too. But a file that somebody else may have written must not choose code to run.
     """
     return tuple(replace(module, path=module.local) for module in spec.modules if os.path.isfile(module.local))
-
-
-def product_of_program(program: Path) -> str:
-    """Return ``redis`` or ``valkey``, as the server's binary says.
-
-    Raises:
-        ApplyError: ``local-engine-failed``.
-    """
-    try:
-        said = subprocess.run([program, "--version"], capture_output=True, timeout=SECONDS, check=False).stdout
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise ApplyError("local-engine-failed", f"{program} does not run: {error}", hint=_OWN_SERVER) from error
-    return "redis" if said.startswith(b"Redis") else "valkey"
 
 
 def engine_of_program(program: Path) -> tuple[str, Version] | None:

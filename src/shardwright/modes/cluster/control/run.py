@@ -20,11 +20,12 @@ from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.converge import LOADING_LIMIT, Outcome, await_views, converge, spread_primaries
 from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.large_keys import large_keys
+from shardwright.modes.cluster.control.module_hazards import with_module_hazards
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state, refit
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
-from shardwright.modes.cluster.control.search_indexes import index_hazards
-from shardwright.modes.cluster.control.time_series import refresh_time_series, rule_hazards
+from shardwright.modes.cluster.control.status import look_logged_in, user_findings
+from shardwright.modes.cluster.control.time_series import refresh_time_series
 from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.election_times import failed_flag_limit
 from shardwright.modes.cluster.observed_copies import observed_copies
@@ -37,15 +38,16 @@ from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
-from shardwright.modes.cluster.verify.users import users
-from shardwright.modes.replication.control.compare_replicas import differing_replicas, replica_findings
+from shardwright.modes.replication.control.compare_replicas import (
+    ReplicaComparison,
+    differing_replicas,
+    replica_findings,
+)
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
-from shardwright.modes.replication.primary_findings import primary_findings
-from shardwright.modes.replication.silence_remedies import lacking_rights
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import refused
-from shardwright.modes.security.control.read_users import old_password_findings, read_users, with_other_password
+from shardwright.modes.security.control.read_users import old_password_findings
 from shardwright.modes.security.password_findings import standing_findings
 from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.modes.settings.control.monitor_clients import monitor_findings
@@ -149,8 +151,8 @@ def _foreseen(
     seats = _all_seats(topology)
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
-    of_modules = (*index_hazards(made, state, transport), *rule_hazards(made, state, transport))
-    made = replace(made, phases=phases, hazards=(*hazards, *made.hazards, *of_modules))
+    made = with_module_hazards(made, state, transport)
+    made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
     return PlanPreview(made, price_plan(made, state, transport), basis_of)
 
 
@@ -209,7 +211,9 @@ def _form_and_verify(
         *outdated,
         *_not_in_files(outcome.phases, context),
     ]
-    return RunResult(prove(fitted, state, context, canary=canary, extra_findings=found), outcome, outcome.phases)
+    comparison = None if context.record.words else outcome.comparison
+    report = prove(fitted, state, context, canary=canary, extra_findings=found, comparison=comparison)
+    return RunResult(report, outcome, outcome.phases)
 
 
 def _admit(topology: Topology, context: RunContext, saved_plan: SavedPlan | None) -> bool:
@@ -346,13 +350,6 @@ def _check_forgotten(
     ]
 
 
-def _users(topology: Topology, state: ClusterState, context: RunContext) -> list[Finding]:
-    """Findings about users, and about replicas that would log in to a new primary with a wrong password."""
-    told = read_users(context.transport, state.nodes)
-    differing = with_other_password(told, context.security.replication)
-    return [*users(topology, state, told, context.security, unlike=differing)]
-
-
 def _not_in_files(phases: Iterable[Phase], context: RunContext) -> Iterator[Finding]:
     """A warning if this run has changed settings on running servers but writes no configuration files."""
     rotation = context.rotation
@@ -382,38 +379,6 @@ def verify_only(
     return RunResult(prove(fitted, state, context, canary=canary, extra_findings=found))
 
 
-def status(topology: Topology, context: RunContext) -> Report:
-    """Make the checks of `prove` that neither write nor read keys. Only the first look waits for silent servers.
-
-    Raises:
-        ObservationError: see `look_logged_in`.
-    """
-    fitted, state = look_logged_in(topology, context)
-    found = [
-        *primary_findings({seat: node.view for seat, node in state.nodes.items() if node.slots}),
-        *hidden_keys(state, context.transport),
-        *_users(fitted, state, context),
-        *context.status_certificates(state.nodes, state.silences.values()),
-    ]
-    if context.rotation is not None and context.security.closed:
-        found += standing_findings(context.rotation.survey(state.nodes).standings)
-    return verify(fitted, state, found)
-
-
-def look_logged_in(topology: Topology, context: RunContext) -> tuple[Topology, ClusterState]:
-    """Like `read_fitted_state`, but raises an error if all servers refuse the login.
-
-    Raises:
-        ObservationError: ``password-refused`` or ``user-lacks-rights``.
-    """
-    fitted, state = read_fitted_state(topology, context.transport)
-    if not state.nodes and {silence.reason for silence in state.silences.values()} == {"unauthorised"}:
-        seats, rotation = sorted(state.silences), context.rotation
-        refusal = refused(seats, context.security) if rotation is None else rotation.refusal(seats)
-        raise lacking_rights(state.silences) or refusal
-    return fitted, state
-
-
 def prove(
     topology: Topology,
     state: ClusterState,
@@ -421,8 +386,12 @@ def prove(
     *,
     canary: bool,
     extra_findings: Iterable[Finding] = (),
+    comparison: ReplicaComparison | None = None,
 ) -> Report:
-    """Verify `state` and return the report. With `canary`, also write a canary key in every shard."""
+    """Verify `state` and return the report. With `canary`, also write a canary key in every shard.
+
+    Only a run that has taken no step may give its `comparison`: see `replica_findings`.
+    """
     with reporting(context.progress, "verify", "every node's own view") as progress:
         context.keys.see(observed_copies(state))
         extra = [*extra_findings, *context.keys.findings(topology.name)]
@@ -430,10 +399,10 @@ def prove(
             extra += check_canaries(topology, state, context.transport, context.clock)
         extra += [
             *hidden_keys(state, context.transport),
-            *_users(topology, state, context),
+            *user_findings(topology, state, context),
             *_logins(topology, context),
         ]
-        extra += replica_findings(topology.name, state.links, context, deep=context.deep)
+        extra += replica_findings(topology.name, state.links, context, deep=context.deep, earlier=comparison)
         extra += large_keys(topology, state, context)
         extra += monitor_findings(state.views, context.transport)
         extra += context.encryption_findings(_all_seats(topology))

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.errors import ObservationError, PlanError, ServersSilent
-from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Plan
 from shardwright.model.slots import ALL_SLOTS
 from shardwright.model.wording import count
@@ -20,7 +19,15 @@ from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.open_slots import stranded_keys
 from shardwright.modes.cluster.replication_histories import lacks_keys
 from shardwright.modes.cluster.state import ClusterState, Dispute, StrangerState
-from shardwright.modes.cluster.survivors import heir_of, held_above_copy, is_displaced, successors, survivors
+from shardwright.modes.cluster.survivors import (
+    heir_of,
+    held_above_copy,
+    is_displaced,
+    leftover_ids,
+    lost_owners,
+    successors,
+    survivors,
+)
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.recopy import recopy_hint
 from shardwright.modes.replication.recovery import PROMOTES
@@ -89,30 +96,12 @@ def is_gone(state: ClusterState, stranger: StrangerState) -> bool:
     return not stranger.slots and (stranger.dead or is_displaced(state, stranger))
 
 
-def lost_owners(state: ClusterState) -> tuple[StrangerState, ...]:
-    """Dead owners of slots whose data no node of ours has. Their data is lost unless they come back.
-
-    After a failover, some nodes may still list the dead owner with its slots. If one of our nodes claims these slots,
-    they are not lost (`successors`).
-    """
-    gone = leftover_ids(state)
-    leaving = {seat for seat, node in state.nodes.items() if node.id in gone}
-    return tuple(
-        s
-        for s in state.strangers
-        if s.slots
-        and s.dead
-        and not survivors(state, s)
-        and not successors(state, s)
-        and not leaving.issuperset(s.known_by)
-    )
-
-
 def still_settling(state: ClusterState) -> str:
     """What the servers are about to detect or repair by themselves, in words; empty if there is nothing.
 
     Examples: not all nodes have noticed yet that a node is down; a failed primary has a replica that will take over; a
-    replica has taken over, but not all nodes know it; a primary comes back after its replica took over.
+    replica has taken over, but not all nodes know it; a primary comes back after its replica took over; a
+    source deletes the keys that have moved.
     """
     for stranger in state.strangers:
         if is_gone(state, stranger) or heir_of(state, stranger):
@@ -129,6 +118,8 @@ def still_settling(state: ClusterState) -> str:
             return f"{' and '.join(map(str, heirs))} took over from {name}, and not all nodes have heard of it yet"
     if pair := held_above_copy(state):
         return f"{pair[0].seat} has started without data, and {pair[1].seat} still follows it"
+    if trimming := [seat for seat, node in state.nodes.items() if node.view.trimming]:
+        return f"{trimming[0]} is deleting the keys of slots that it does not own"
     for dispute in () if rivals_phase(state) else state.disputes:
         if any(group.issuperset(dispute.claimants) for group in state.groups):
             return (
@@ -136,13 +127,6 @@ def still_settling(state: ClusterState) -> str:
                 "claim slots, and the nodes will resolve this themselves"
             )
     return ""
-
-
-def leftover_ids(state: ClusterState) -> frozenset[NodeId]:
-    """Nodes without keys that know only dead members of a former cluster."""
-    dead = {s.id for s in state.strangers if s.dead}
-    nodes = state.nodes.values()
-    return frozenset(n.id for n in nodes if n.knows and n.knows <= dead and not n.view.keys)
 
 
 def _silent(topology: Topology, state: ClusterState) -> None:

@@ -1,13 +1,14 @@
 """Compares replicas with their primaries, in any mode: for the proof, and before a failover or a backup.
 
-All replicas are sampled at once. A deep comparison reads one replica at a time, which limits the load.
+All replicas are sampled at once. A deep comparison reads one replica of each shard at a time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
+from typing import NamedTuple
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import PhaseProgress, reporting
@@ -16,6 +17,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import count
 from shardwright.modes.replication.control import sample_replicas as sampling
 from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
+from shardwright.modes.replication.control.compare_shards import side_by_side
 from shardwright.modes.replication.control.sample_replicas import Counts, Links, Sample
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.recopy import recopy_hint
@@ -25,6 +27,8 @@ EXAMPLES = 5
 """Differences after which the comparison of a replica ends."""
 DEEP_TIMEOUT = 30.0
 """Seconds for one exchange of a deep comparison, and for the replica to catch up."""
+FRESH = 10.0
+"""Seconds after its end for which a comparison can serve as the proof."""
 
 
 @dataclass
@@ -50,21 +54,64 @@ class _Result:
         return f"{replica} differs from its primary {primary}: {'; '.join(parts)}" if parts else ""
 
 
+class ReplicaComparison(NamedTuple):
+    """One comparison of replicas with their primaries. `ended` is by the run's clock."""
+
+    links: Links
+    deep: bool
+    results: Sequence[_Result]
+    ended: float
+
+    @property
+    def differing(self) -> dict[Seat, str]:
+        """The replicas that differ from their primaries, each with a sentence that says how."""
+        return {result.comparison.replica: result.difference for result in self.results if result.difference}
+
+
+def compare_replicas(links: Links, context: WaitContext, *, deep: bool = False) -> ReplicaComparison:
+    """Compare each replica with its primary: a sample, or with `deep` every key."""
+    results = _compare(links, context, deep=deep)
+    return ReplicaComparison(links, deep, results, context.clock.now())
+
+
 def differing_replicas(links: Links, context: WaitContext, *, deep: bool = False) -> dict[Seat, str]:
-    """The replicas that differ from their primaries, each with a sentence that says how."""
-    results = _compare(links, context, deep=deep)
-    return {result.comparison.replica: result.difference for result in results if result.difference}
+    """See `ReplicaComparison.differing`."""
+    return compare_replicas(links, context, deep=deep).differing
 
 
-def replica_findings(name: str, links: Links, context: WaitContext, *, deep: bool) -> list[Finding]:
-    """The findings of the comparison, for the deployment `name`."""
-    results = _compare(links, context, deep=deep)
+def replica_findings(
+    name: str, links: Links, context: WaitContext, *, deep: bool, earlier: ReplicaComparison | None = None
+) -> list[Finding]:
+    """The findings of the comparison, for the deployment `name`.
+
+    `earlier` is the comparison of a run that has changed nothing. If it still holds, no key is read again.
+    """
+    if earlier is not None and _still_holds(earlier, links, context, deep=deep):
+        results = earlier.results
+    else:
+        results = _compare(links, context, deep=deep)
     findings = [finding for result in results for finding in _findings(result, deep=deep)]
     if findings or not results:
         return findings
     keys = count(sum(result.sample.read for result in results), "key")
     text = f"no difference on {count(len(results), 'replica')}: in key counts, a sample of {keys}, or failed commands"
     return [Finding("replicas-match", Severity.OK, name, text)]
+
+
+def _still_holds(earlier: ReplicaComparison, links: Links, context: WaitContext, *, deep: bool) -> bool:
+    """Whether the same comparison has just ended with no doubt, and the servers' counters still agree.
+
+    The counters show a replica that has lost its link since, or could not run a command, such as a canary's.
+    """
+    if not links or earlier.links != links or earlier.deep != deep:
+        return False
+    if context.clock.now() - earlier.ended > FRESH:
+        return False
+    findings = (finding for result in earlier.results for finding in _findings(result, deep=deep))
+    if any(finding.severity is not Severity.OK for finding in findings):
+        return False
+    samples, _ = sampling.count_keys(links, context.transport)
+    return not any(sample.failure or sample.errors or sample.counts for sample in samples.values())
 
 
 def _compare(links: Links, context: WaitContext, *, deep: bool) -> list[_Result]:
@@ -79,8 +126,7 @@ def _compare(links: Links, context: WaitContext, *, deep: bool) -> list[_Result]
     ]
     if deep:
         with reporting(context.progress, "compare replicas", count(len(results), "replica")) as progress:
-            for result in results:
-                _collect(result, _all_differences(result.comparison, progress))
+            _compare_all_keys(results, progress)
         return results
     for result in results:
         if result.sample.suspects:
@@ -101,12 +147,13 @@ def _confirm_counts(links: Links, samples: dict[Seat, Sample], context: WaitCont
             sample.counts, sample.failure = confirmed, sample.failure or later.failure
 
 
-def _all_differences(comparison: KeyComparison, progress: PhaseProgress) -> Iterator[Difference]:
-    def show_progress() -> None:
-        done = min(comparison.read, comparison.total)
-        progress.tell(f"keys of {comparison.replica}", done, comparison.total)
+def _compare_all_keys(results: Sequence[_Result], progress: PhaseProgress) -> None:
+    by_replica = {result.comparison.replica: result for result in results}
 
-    return comparison.differences(show_progress)
+    def run(comparison: KeyComparison) -> None:
+        _collect(by_replica[comparison.replica], comparison.differences())
+
+    side_by_side([result.comparison for result in results], run, progress)
 
 
 def _collect(result: _Result, differences: Iterator[Difference]) -> None:

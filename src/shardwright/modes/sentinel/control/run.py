@@ -15,9 +15,12 @@ from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
-from shardwright.modes.replication.control.compare_replicas import differing_replicas, replica_findings
+from shardwright.modes.replication.control.compare_replicas import (
+    ReplicaComparison,
+    differing_replicas,
+    replica_findings,
+)
 from shardwright.modes.replication.control.large_keys import large_key_findings
-from shardwright.modes.replication.primary_findings import WRITE_SETTINGS, primary_findings
 from shardwright.modes.replication.stale_plan import unreviewed
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control import rejected_sentinels, sentinel_passwords
@@ -157,7 +160,9 @@ def deploy(
     topology, state = outcome.topology, outcome.state
     await_proxies(topology, state, context)
     outdated = outdated_findings(topology, state.servers, outcome.known.outdated(topology, state.servers))
-    report = _prove(topology, state, context, canary=canary, extra_findings=[*extra_findings, *outdated])
+    findings = [*extra_findings, *outdated]
+    comparison = None if context.record.words else outcome.comparison
+    report = _prove(topology, state, context, canary=canary, extra_findings=findings, comparison=comparison)
     return RunResult(report, context.record.phases, outcome.first.fingerprint)
 
 
@@ -206,20 +211,6 @@ def verify_only(
     )
 
 
-def status(topology: Topology, context: RunContext) -> Report:
-    """Make the checks of `verify_only` that neither write nor read keys, and that try no old password."""
-    state = observe(topology, context.transport, WRITE_SETTINGS)
-    primaries = {seat: view for seat, view in state.servers.items() if seat == state.primary and view.primary is None}
-    found = [
-        *primary_findings(primaries),
-        *check_passwords(topology, state, context, old_passwords=False),
-        *context.status_certificates((*state.servers, *state.sentinels), state.silences.values()),
-    ]
-    if not state.silences:  # the proxy on a silent host would be another wait
-        found += check_proxies(topology, state, context.transport)
-    return verify(topology, state, found)
-
-
 def drill(
     topology: Topology, context: RunContext, order: DrillOrder, *, canary: bool, extra_findings: Iterable[Finding]
 ) -> RunResult:
@@ -238,7 +229,13 @@ def drill(
 
 
 def _prove(
-    topology: Topology, state: State, context: RunContext, *, canary: bool, extra_findings: Iterable[Finding]
+    topology: Topology,
+    state: State,
+    context: RunContext,
+    *,
+    canary: bool,
+    extra_findings: Iterable[Finding],
+    comparison: ReplicaComparison | None = None,
 ) -> Report:
     detail = "the server" if topology.standalone else "every Sentinel's own view"
     with reporting(context.progress, "verify", detail) as progress:
@@ -246,7 +243,7 @@ def _prove(
         found = [*extra_findings, *context.keys.findings(topology.name)]
         if canary and state.servers:
             found += try_writes(topology, state, context.transport)
-        found += replica_findings(topology.name, state.links, context, deep=context.deep)
+        found += replica_findings(topology.name, state.links, context, deep=context.deep, earlier=comparison)
         loads = {seat: server.load for seat, server in state.servers.items() if not server.primary}
         found += large_key_findings(topology.name, loads, {}, context.transport, context.progress, deep=context.deep)
         found += check_passwords(topology, state, context)
