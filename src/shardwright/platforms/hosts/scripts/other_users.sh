@@ -76,8 +76,10 @@ is_opened() { # <cwd or fd/0>: it is `resolved`. A server may have replaced its 
 
 is_no_foreign_hard_link() { # of stdin. Most kernels let users link only to files that they can write.
   read -r protected 2>/dev/null </proc/sys/fs/protected_hardlinks && [ "$protected" = 1 ] && return 0
+  links_and_owner=$(stat -L -c '%h %u' /proc/self/fd/0)
+  case $links_and_owner in [01]' '*) return 0 ;; esac
   visited_is_roots && return 0
-  case $(stat -L -c '%h %u' /proc/self/fd/0) in [01]' '* | *" $(stat -c %u "${resolved%/*}/")") ;; *) return 1 ;; esac
+  case $links_and_owner in *" $(stat -c %u "${resolved%/*}/")") ;; *) return 1 ;; esac
 }
 
 with_file() ( # <regular file> <command>...: runs the command with the file as its stdin
