@@ -14,6 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.faults.wire import Connection, Refusal
+from tests.kit.processes import kill_working_in
 
 NAME = "faults"
 RUN_LIMIT = 420
@@ -138,11 +139,7 @@ class Deployment:
         return random.choice(self.ports)
 
     def end(self):
-        """Kill the processes that work in this deployment's directory."""
-        for entry in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if Path(os.readlink(entry / "cwd")).is_relative_to(self.directory):
-                    os.kill(int(entry.name), signal.SIGKILL)
+        kill_working_in(self.directory)
 
 
 class Command:

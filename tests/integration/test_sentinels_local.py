@@ -26,6 +26,7 @@ from tests.kit.certificates import openssl, served_certificate
 from tests.kit.environments import CANARY, NEXT, ROOT, Environment, Result, logs_in, watched_arguments
 from tests.kit.metrics import EXPORTER, alert_metrics, labels, scrape
 from tests.kit.ports import block
+from tests.kit.processes import kill_working_in
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -97,13 +98,7 @@ class Deployment(Environment):
         return done.stdout + done.stderr
 
     def end(self) -> None:
-        """End what is left: processes that work in our directory."""
-        for entry in Path("/proc").iterdir():
-            try:
-                if entry.name.isdigit() and Path(os.readlink(entry / "cwd")).is_relative_to(self.base):
-                    os.kill(int(entry.name), signal.SIGKILL)
-            except OSError:
-                continue
+        kill_working_in(self.base)
 
 
 def is_proved(result: Result) -> bool:

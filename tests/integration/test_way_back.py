@@ -5,13 +5,10 @@ Everything: the files on the hosts, the ports that listen, each server's setting
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
-import signal
 import subprocess
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -22,6 +19,7 @@ from tests.kit.environments import Environment, Result
 from tests.kit.lab import Lab
 from tests.kit.modules import build_module
 from tests.kit.ports import block
+from tests.kit.processes import kill_working_in, working_in
 from tests.kit.waiting import wait_for
 from tests.kit.ways_back import PASSWORDS, Fields, Way
 
@@ -111,21 +109,13 @@ class Deployment(Environment):
         """The files and the listening ports."""
         files = FILES.format(places=self.directory / "base")
         yield from subprocess.getoutput(files).splitlines()
-        ours = {f"pid={pid}," for pid in self.processes()}
+        ours = {f"pid={pid}," for pid in working_in(self.directory)}
         listening = subprocess.getoutput("ss -Hltnp").splitlines()
         yield from (line.split()[3] for line in listening if any(pid in line for pid in ours))
 
-    def processes(self) -> Iterator[int]:
-        for entry in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if (entry / "cwd").readlink().is_relative_to(self.directory):
-                    yield int(entry.name)
-
     def end(self) -> None:
-        for pid in self.processes():
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        wait_for(lambda: not any(self.processes()))
+        kill_working_in(self.directory)
+        wait_for(lambda: not working_in(self.directory))
 
 
 def go_and_return(deployment: Deployment, way: Way) -> None:

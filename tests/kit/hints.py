@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import os
 import re
-import signal
 import subprocess
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 import redis
 from tests.kit.environments import SHARDWRIGHT, logs_in
+from tests.kit.processes import kill_working_in
 
 HERE = "inventories/cache"
 DEPLOY, VERIFY, DRIFT = (f"shardwright {verb} {HERE}" for verb in ("deploy", "verify", "drift"))
@@ -80,10 +78,7 @@ class Project:
             return False
 
     def end(self) -> None:
-        for entry in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if (entry / "cwd").readlink().is_relative_to(self.directory):
-                    os.kill(int(entry.name), signal.SIGKILL)
+        kill_working_in(self.directory)
 
 
 @dataclass(frozen=True)

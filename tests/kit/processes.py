@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,3 +16,9 @@ def working_in(directory: Path) -> list[int]:
             if Path(str((process / "cwd").readlink()).removesuffix(" (deleted)")).is_relative_to(directory):
                 found.append(int(process.name))
     return found
+
+
+def kill_working_in(directory: Path) -> None:
+    for pid in working_in(directory):
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
