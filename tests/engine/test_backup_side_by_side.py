@@ -39,7 +39,7 @@ Receive = Callable[[], None]
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     directory = tmp_path_factory.mktemp("source")
     with lab(directory, 6, password=PASSWORD) as made:
-        found = Site(made, directory, "side-by-side")
+        found = Site(made, directory, f"side-by-side-{made.ports[0]}")
         found.clients().mset_nonatomic(KEYS)
         yield found
 
