@@ -94,6 +94,7 @@ def test_without_a_client_program_answers_are_printed_by_ourselves(site: Site, m
     for key in "abc":
         assert site.run("cli", "", "SET", key, f"value of {key}").stdout == "OK\n"
         assert site.run("cli", "", "GET", key).stdout == f"value of {key}\n"
+    assert "appendonly" in site.run("cli", "CONFIG GET", "appendonly").stdout
     wrong = site.run("cli", "", "NONSENSE")
     assert (wrong.exit_code, "(error) ERR unknown command" in wrong.stdout) == (1, True)
     assert "[seat-unknown]" in site.run("cli", "here").stderr

@@ -112,10 +112,11 @@ def _run_prompt(session: Session, seat: Seat, commands: Iterable[Sequence[str]],
     """Send commands, show the answers, and follow redirects. Return 1 if the last answer was an error."""
     transport, seats, failed = session.transport(), _seats(session), False
     try:
-        for words in commands:
-            answer = transport.ask({seat: [tuple(words)]}, timeout=REPLY_SECONDS)[seat]
+        for name, *arguments in commands:
+            command = (*name.split(), *arguments)  # a name may have several words, as in "CONFIG GET"
+            answer = transport.ask({seat: [command]}, timeout=REPLY_SECONDS)[seat]
             if other := seats.get(_moved_to(answer)):
-                answer = transport.ask({other: [tuple(words)]}, timeout=REPLY_SECONDS)[other]
+                answer = transport.ask({other: [command]}, timeout=REPLY_SECONDS)[other]
             if isinstance(answer, Silence):
                 hint = f"shardwright status {ENVIRONMENT}  shows which servers run"
                 raise ObservationError("server-unreachable", f"{seat} does not answer: {answer.detail}", hint=hint)
