@@ -26,7 +26,8 @@ class Rate:
 BY_KEY = Rate(2_500, 13_000, 60e6)
 """The slowest of three runs, December 2026, load 2."""
 ATOMIC = Rate(5_700, 48_000, 35e6)
-IMPORTED = Rate(5_700, 48_000, 35e6)
+IMPORTED = Rate(14_500, 130_000, 310e6)
+"""Redis 8.8, the slowest of three runs, December 2026, load 1. The keys are from `benchmarks.moving`, with replicas."""
 NODE = 0.008
 """Seconds for each node in each phase, because every phase looks at all nodes."""
 OTHER = 0.1
