@@ -114,7 +114,6 @@ def machine() -> dict[str, Any]:
         "cpu": cpu,
         "cores": os.cpu_count(),
         "memory_gib": round(memory / 2**20),
-        "kernel": platform.release(),
         "python": platform.python_version(),
         "system": system,
     }
