@@ -106,7 +106,7 @@ def load() -> float:
 
 
 def machine() -> dict[str, Any]:
-    """A description of this machine: processor, cores, memory in GiB, kernel, Python, system."""
+    """A description of this machine: processor, cores, memory in GiB, Python, system."""
     cpu = next((r.split(":", 1)[1].strip() for r in _rows("/proc/cpuinfo") if r.startswith("model name")), "unknown")
     memory = next((int(r.split()[1]) for r in _rows("/proc/meminfo") if r.startswith("MemTotal")), 0)
     system = next((r.split("=", 1)[1].strip('"') for r in _rows("/etc/os-release") if r.startswith("PRETTY_NAME")), "")
