@@ -236,6 +236,7 @@ def test_a_key_that_can_not_be_moved_in_time_is_named_and_its_slot_repaired_by_t
     tmp_path: Path, binary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The target stands still for longer than any try may take."""
+    move_by_key(monkeypatch)
     with formed(tmp_path, 6, binary=binary) as made:
         key = f"{{{leaving_tag(made)}}}huge"
         source, target = (made.servers[made.ports.index(port)] for port in ends(made))
