@@ -30,13 +30,6 @@ KEY_BYTES = 12
 BACKUP, PEER = "`shardwright backup`", "`shardwright backup` of the peer"
 RDB, CHECK = "`valkey-cli --rdb`, all at once", "`valkey-check-rdb`, one file at a time"
 MAIN = "from shardwright.frontends.cli import main; main()"
-WITH_PEAK = """
-import atexit
-atexit.register(lambda: print(open("/proc/self/status").read()))
-from shardwright.frontends.cli import main
-main()
-"""
-"""Prints the peak memory of shardwright alone. The kernel's count for a command includes the throw-away servers."""
 
 
 def main() -> None:
