@@ -34,6 +34,10 @@ SAME_NAME = {
         *("test_first_minutes.py", "test_readme_runs.py"),
     ),
     "lost": ("test_restore_lost.py",),
+    "taken": (
+        *("test_adopt_access.py", "test_adopted_cluster.py", "test_adopted_server.py"),
+        *("test_takeover_local.py", "test_examples.py"),
+    ),
     "talk": ("test_command_line.py",),
 }
 """A cluster's lock on this machine goes by its name. Files whose clusters have the same name are one group."""
