@@ -183,7 +183,9 @@ def test_a_replica_that_does_not_take_over(site: Site) -> None:
     with pytest.raises(ApplyError, match="NOPERM") as caught:
         hand_over(ClusterMaintenance(made.topology, made.context(pace=30)), leaving)
     caught.value.reword(for_environment("."))
-    assert re.search(rf"here:{old} +primary", succeeds(advised("wait-timed-out", str(caught.value), "shardwright")))
+    printed = prints(advised("wait-timed-out", str(caught.value), "shardwright"))
+    assert re.search(rf"here:{old} +primary", printed)
+    assert "[users-differ]" in printed
     server.execute_command("ACL", "SETUSER", "default", "+@all")
     hand_over(ClusterMaintenance(made.topology, made.context()), leaving)
     assert server.role()[0] == "master"
