@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -175,6 +176,7 @@ class Guest:
             f" ubd0={self.disk}" if self.disk else ""
         )
         with ExitStack() as stack:
+            stack.callback(shutil.rmtree, jobs)
             self._kernel = stack.enter_context(user_mode_linux(self.home, self.network, self.number, words))
             self.exec("true", timeout=120)
             self._end = stack.pop_all()
