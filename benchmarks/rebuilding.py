@@ -83,8 +83,9 @@ def main() -> None:
     if theirs:
         print(f"\n{options.peer}:\n\n{report({way: ours[way] | theirs[way] for way in theirs}, megabytes)}")
     if options.keep:
-        save("rebuilding", {"load": began, "keys": options.keys, "megabytes": megabytes, "empty": empty, "ways": ours})
-        write_section("rebuilding", text)
+        section = "rebuilding-large" if options.keys > 1_000_000 else "rebuilding"
+        save(section, {"load": began, "keys": options.keys, "megabytes": megabytes, "empty": empty, "ways": ours})
+        write_section(section, text)
 
 
 def report(ways: dict[str, Figures], megabytes: float) -> str:
