@@ -57,6 +57,22 @@ def test_a_move_under_a_limit_takes_as_long_as_its_bytes_ask_for(tmp_path: Path,
             assert {key: client.strlen(key) for key in values} == values
 
 
+@releases("valkey-9.1")
+def test_a_source_hands_over_no_more_keys_at_once_than_it_can_delete_quickly(tmp_path: Path, binary: Path) -> None:
+    with formed(tmp_path, 6, binary=binary) as made:
+        source, target = (made[made.ports.index(port)] for port in ends(made))
+        leaving = sorted(slots_by_port(made)[ends(made)[0]])[-SHIFTED:]
+        tags = {slot_of(b"%d" % tag): tag for tag in range(300_000)}
+        for slot in leaving:
+            source.eval("for n = 1, 800 do redis.call('SET', KEYS[1] .. n, n) end", 1, f"{{{tags[slot]}}}")
+        made.topology = converge(shifted(made), made.context()).topology
+        jobs = source.execute_command("CLUSTER", "GETSLOTMIGRATIONS")
+        ranges = [job[job.index("slot_ranges") + 1].split("-") for job in jobs]
+        assert sorted(800 * (int(last) - int(first) + 1) for first, last in ranges) == [40_000, 100_000, 100_000]
+        assert (source.dbsize(), target.dbsize()) == (0, 240_000)
+        assert_proved_once_calm(made)
+
+
 @pytest.mark.long
 @releases("valkey-8.1")
 def test_large_keys_of_one_slot_go_one_at_a_time_among_many_small_ones(tmp_path: Path, binary: Path) -> None:

@@ -3,8 +3,9 @@
 The source streams a snapshot and all later changes, then hands over all slots in one step. If a migration fails, the
 source keeps all slots and keys.
 
-The servers can't limit the bandwidth of a migration. To keep a limit, slots move in small windows at full speed, with
-pauses in between.
+The source then deletes all keys of these slots at once, and answers neither clients nor other nodes meanwhile. So the
+slots of a large source move in windows. The servers also can't limit the bandwidth of a migration. To keep a limit, the
+windows are small, with pauses in between.
 
 A migration continues on the servers when the run that started it is killed. If one is still running, this module waits
 for it and starts no other. The next look at the cluster shows which slots it moved.
@@ -13,12 +14,14 @@ for it and starts no other. The next look at the cluster shows which slots it mo
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from shardwright.model.progress import Moment, Progress, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
+from shardwright.modes.cluster.control.databases import read_load
 from shardwright.modes.cluster.control.slot_windows import WINDOW, windows
 from shardwright.modes.cluster.migration_commands import CANCEL, migrate_slots
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
@@ -29,6 +32,8 @@ LIMIT = 3600.0
 """Seconds after which a migration is cancelled."""
 TIMEOUT = 30.0
 """Seconds for one exchange."""
+MOST_KEYS = 100_000
+"""Keys of a window. A source deletes that many in a fraction of a second."""
 _ENDS = frozenset({"success", "failed", "cancelled"})
 _ASK: Command = ("CLUSTER", "GETSLOTMIGRATIONS")
 
@@ -39,11 +44,12 @@ def migrate_atomically(
     """Carry out all steps. Returns the steps that failed, and why."""
     if not steps:
         return {}
-    if await_running({step.node for step in steps}, transport, clock, progress):
+    sources = {step.node for step in steps}
+    if await_running(sources, transport, clock, progress):
         return dict.fromkeys(steps, "slots were still moving since an earlier run; they have moved now")
-    if not pace.limited:
-        return _at_once(steps, transport, clock, progress)
-    return _in_windows(steps, transport, clock, progress, pace)
+    if pace.limited or any(read_load(source, transport, TIMEOUT).keys > MOST_KEYS for source in sorted(sources)):
+        return _in_windows(steps, transport, clock, progress, pace)
+    return _at_once(steps, transport, clock, progress)
 
 
 def _in_windows(
@@ -57,18 +63,25 @@ def _in_windows(
     for step in steps:
         queues.setdefault(step.node, []).append(step)
     room = pace.share(WINDOW, len(queues))
-    rows = {node: iter([w for step in own for w in windows(step, room, transport)]) for node, own in queues.items()}
+    rows = {
+        node: iter([window for step in own for window in windows(step, room, transport, most_keys=MOST_KEYS)])
+        for node, own in queues.items()
+    }
     failed: dict[MigrateSlots, str] = {}
     done, total = 0, sum(len(step.slots) for step in steps)
+
+    def tell_of_all(event: ProgressEvent) -> None:
+        progress(replace(event, done=done, of=total))
+
     while rows:
         now = {node: window for node, rest in rows.items() if (window := next(rest, None)) is not None}
         rows = {node: rest for node, rest in rows.items() if node in now}
         going = [window for window in now.values() if window.step not in failed]
         pace.begin()
-        ended = _at_once([window.part for window in going], transport, clock, lambda _event: None)
+        ended = _at_once([window.part for window in going], transport, clock, tell_of_all)
         failed |= {window.step: ended[window.part] for window in going if window.part in ended}
         done += sum(len(window.slots) for window in going if window.part not in ended)
-        progress(ProgressEvent(Moment.WAITING, "move slots", "atomic migration, at the pace asked for", done, total))
+        tell_of_all(ProgressEvent(Moment.WAITING, "move slots", "atomic migration"))
         pace.spend(sum(window.size for window in going))
     return failed
 

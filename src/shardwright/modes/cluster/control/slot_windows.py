@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from math import inf
 
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet
@@ -32,18 +33,23 @@ class Window:
         return replace(self.step, slots=self.slots)
 
 
-def windows(step: MigrateSlots, room: float, transport: Transport, *, probe: bool = False) -> Iterator[Window]:
-    """Split a step into windows of about `room` bytes, with at least one slot each. A `probe` starts with only one."""
+def windows(
+    step: MigrateSlots, room: float, transport: Transport, *, most_keys: float = inf, probe: bool = False
+) -> Iterator[Window]:
+    """Split a step into windows of about `room` bytes and up to `most_keys`, with at least one slot each.
+
+    A `probe` starts with only one slot.
+    """
     load = read_load(step.node, transport, TIMEOUT)
     mean = load.dataset / load.keys if load.dataset and load.keys else MEAN
     counts = count_keys({step.node: step.slots}, {step.node: load}, transport, TIMEOUT)[step.node]
     slots: list[int] = []
-    size = 0.0
+    keys, fitting = 0, min(most_keys, room / mean)
     for slot in step.slots:
-        more = 0.0 if isinstance(counts, Silence) else counts.get(slot, 0) * mean
-        if slots and (probe or size + more > room):
-            yield Window(step, SlotSet.of(*slots), size)
-            slots, size, probe = [], 0.0, False
+        more = 0 if isinstance(counts, Silence) else counts.get(slot, 0)
+        if slots and (probe or keys + more > fitting):
+            yield Window(step, SlotSet.of(*slots), keys * mean)
+            slots, keys, probe = [], 0, False
         slots.append(slot)
-        size += more
-    yield Window(step, SlotSet.of(*slots), size)
+        keys += more
+    yield Window(step, SlotSet.of(*slots), keys * mean)
