@@ -24,6 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import redis
 from tests.kit import clusters
@@ -37,7 +38,7 @@ from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
 from shardwright.model.slots import SLOT_COUNT, slot_of
 
-from .common import ROOT, BenchmarkError, Spread, load, run, save, table, write_section
+from .common import RESULTS, ROOT, BenchmarkError, Spread, load, run, save, table, write_section
 
 QUARTER = 4096
 LIMIT = 3600.0
@@ -65,15 +66,15 @@ def main() -> None:
     parser.add_argument("--keep", action="store_true", help="write results and the page")
     options = parser.parse_args()
     binaries = [options.server] if options.server else [release(*name.split("-")) for name in options.engines]
-    begun = load()
-    found = {(binary, keys): rounds(binary, keys, options) for binary in binaries for keys in options.keys}
-    print(report(found))
-    if options.keep:
-        ours = {case: {way: rows for way, rows in runs.items() if way != PEER} for case, runs in found.items()}
-        large = f" Also {options.big:,} keys of 1 MB." if options.big else ""
-        write_section("moving", f"{options.rounds} rounds; load {begun} at the start.{large}\n\n{report(ours)}")
-        results = {f"{title(binary)}, {keys} keys": runs for (binary, keys), runs in ours.items()}
-        print(save("moving", {"load": begun, "big": options.big, "runs": results}))
+    for binary in binaries:
+        about = {"servers": title(binary), "rounds": options.rounds, "load": load(), "big": options.big}
+        found = {str(keys): rounds(binary, keys, options) for keys in options.keys}
+        print(report(about, found))
+        if options.keep:
+            ours = {keys: {way: rows for way, rows in runs.items() if way != PEER} for keys, runs in found.items()}
+            save(f"moving-{product(binary)}", {**about, "runs": ours})
+            kept = [json.loads(path.read_text("utf-8")) for path in sorted(RESULTS.glob("moving-*.json"))]
+            write_section("moving", "\n\n".join(report(one, one["runs"]) for one in kept))
 
 
 def product(binary: Path) -> str:
@@ -98,20 +99,23 @@ def rounds(binary: Path, keys: int, options: argparse.Namespace) -> Runs:
     return found
 
 
-def report(found: dict[tuple[Path, int], Runs]) -> str:
-    """The medians, and how many times longer the cli and a move by key take in each round."""
+def report(about: dict[str, Any], found: dict[str, Runs]) -> str:
+    """For each number of keys: the medians, and how many times longer the cli and a move by key take in each round."""
     figures = {"seconds": "s", "cpu": "tool's CPU, s", "server_cpu": "servers' CPU, s", "memory": "tool's peak, MB"}
     figures |= {"p99_ms": "p99, ms", "max_ms": "longest call, ms"}
     rows = []
-    for (binary, keys), runs in found.items():
+    for keys, runs in found.items():
         for way, own in runs.items():
             cells = [Spread.of(row[name] for row in own).text() for name in figures]
             for other in ("cli", "by key"):
                 pairs = zip(runs.get(other, ()), own, strict=False)
                 ratios = [theirs["seconds"] / ours["seconds"] for theirs, ours in pairs]
                 cells.append(Spread.of(ratios).text() if ratios else "")
-            rows.append([title(binary), f"{keys:,}", way, *cells])
-    return table(["servers", "keys", "way", *figures.values(), "cli's time / this", "time by key / this"], rows)
+            rows.append([f"{int(keys):,}", way, *cells])
+    large = f" Also {about['big']:,} keys of 1 MB." if about["big"] else ""
+    head = f"**{about['servers']}.** Rounds: {about['rounds']}. Load at the start: {about['load']}.{large}"
+    heads = ["keys", "way", *figures.values(), "cli's time / this", "time by key / this"]
+    return f"{head}\n\n{table(heads, rows)}"
 
 
 def measure(way: str, binary: Path, keys: int, options: argparse.Namespace) -> dict[str, float]:
