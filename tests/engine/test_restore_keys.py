@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -132,3 +133,11 @@ def test_only_the_missing_keys_must_fit(formed: Site, clients: redis.RedisCluste
     finally:
         owner.config_set("maxmemory", 0)
     assert clients.mget("{a}large", "{a}small") == [None, b"saved"]
+
+
+def test_quick_backups_in_a_row_have_different_times(formed: Site, tmp_path: Path) -> None:
+    """Their times say which one is the newest: in a directory that of the manifest, in a remote that of the name."""
+    folders = [backed_up(formed, tmp_path) for _ in range(4)]
+    named = [folder.name.split("-")[-2] for folder in folders]
+    made = [json.loads((folder / "manifest.json").read_text())["made"] for folder in folders]
+    assert (named, made) == (sorted({*named}), sorted({*made}))

@@ -48,7 +48,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.run_context import RunContext
-from shardwright.ports import Transport
+from shardwright.ports import Clock, Transport
 from shardwright.server.function_libraries import hashes
 from shardwright.server.replies import product_of, text_of
 from shardwright.waiting import Wait
@@ -124,6 +124,7 @@ def save_set(session: Session, context: RunContext, sources: Sources, place: Pla
             copying = _Copying(session, context, writer, LocalEngine(request.server, held))
             backup = copying.copy_all(sources)
             _, engine = copying.engine.get()
+        _let_second_pass(backup, context.clock)
         context.require_lock()
         writer = writer.renamed(backup.name)
         writer.finish(backup)
@@ -140,6 +141,11 @@ def save_set(session: Session, context: RunContext, sources: Sources, place: Pla
         found = _not_loaded(backup, *engine)
         session.warn(f"{found.message} [{found.code}]\n  hint: {found.hint}")
     return writer.folder, backup
+
+
+def _let_second_pass(backup: BackupSet, clock: Clock) -> None:
+    """Sets are ordered by their times, which count whole seconds. So the next one must not begin in that of this one."""
+    Wait(clock, limit=1.0, pause=0.05).still_missing(lambda: run_metadata.started(run_metadata.now()) == backup.made)
 
 
 def _not_loaded(backup: BackupSet, product: str, version: Version) -> Finding:
