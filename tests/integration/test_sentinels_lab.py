@@ -281,6 +281,7 @@ def cut_under_a_writer(lab: Lab, made: Deployment, cut: Callable[[LabHost, list[
         assert made.shardwright("status", ".").code == 1
     finally:
         lab.faults.heal(*made.hosts.values())
+    wait_for(lambda: client(old.address, 6379).role()[0] == "slave", "the Sentinels attach the old primary")
     again = made.shardwright("apply", ".")
     assert is_proved(again), again
     assert made.primary() not in (None, old)

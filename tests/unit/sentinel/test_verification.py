@@ -9,7 +9,7 @@ from tests.unit.sentinel.deployments import SENTINELS, A, B, but, formed, server
 
 from shardwright.errors import SpecError
 from shardwright.model.report import Severity
-from shardwright.modes.sentinel.state import Known, State
+from shardwright.modes.sentinel.state import Known, State, second_primary
 from shardwright.modes.sentinel.verify import verify
 from shardwright.report.text import Verdict, counts_text, verdict_of
 
@@ -79,3 +79,9 @@ def test_a_defect_is_an_error_at_its_place(state: State, code: str, subject: obj
 def test_a_priority_that_prevents_every_failover_is_refused() -> None:
     with pytest.raises(SpecError, match="priority-too-low"):
         wanted("settings: {replica-priority: 0}")
+
+
+def test_an_old_primary_that_the_sentinels_reach_is_not_back_until_it_follows() -> None:
+    """A drill waits for that. Otherwise, it would move the primary back to a server that has missed writes."""
+    assert second_primary(but(formed(B), servers={A: server(A)})) == "local:7000 is not a replica of local:7001 yet"
+    assert second_primary(formed(B)) == ""

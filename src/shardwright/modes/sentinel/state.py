@@ -295,6 +295,12 @@ def unlinked(state: State) -> str:
     return ""
 
 
+def second_primary(state: State) -> str:
+    """The first server that is a primary beside the one that the Sentinels name, as text; empty if there is none."""
+    others = [seat for seat, view in state.staying.items() if view.primary is None and seat != state.primary]
+    return f"{others[0]} is not a replica of {state.primary} yet" if others and state.primary is not None else ""
+
+
 def loading(state: State) -> str:
     """The first server that is loading its data, as text; empty if there is none."""
     return next((f"{seat} is loading its data" for seat, server in state.servers.items() if server.loading), "")

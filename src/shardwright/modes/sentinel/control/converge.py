@@ -31,7 +31,7 @@ from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds, restart_needs
 from shardwright.modes.sentinel.observed_copies import observed_copies
 from shardwright.modes.sentinel.plan import plan
-from shardwright.modes.sentinel.state import State, busy, incomplete, loading, unlinked, unsettled
+from shardwright.modes.sentinel.state import State, busy, incomplete, loading, second_primary, unlinked, unsettled
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
@@ -189,6 +189,18 @@ def await_contact(phase: str, copying: float, topology: Topology, context: RunCo
     _wait(phase, lambda state: ("" if state.silences else unlinked(state), copying), topology, context)
     _wait(phase, lambda state: (still_held(state.staying), RELEASE_LIMIT), topology, context)
     return _wait(phase, lambda state: (incomplete(topology, state), CONTACT_LIMIT), topology, context)[0]
+
+
+def await_whole(phase: str, limit: float, topology: Topology, context: RunContext) -> str:
+    """Wait until the Sentinels have undone a fault. Returns what is still wrong when time runs out, or an empty text.
+
+    They reach a primary that was cut off some seconds before they make it a replica.
+    """
+    state = await_contact(phase, limit, topology, context)
+    if second_primary(state):
+        _wait(phase, lambda state: (second_primary(state), limit), topology, context)
+        state = await_contact(phase, limit, topology, context)
+    return incomplete(topology, state) or second_primary(state)
 
 
 def await_copies(topology: Topology, context: RunContext) -> None:

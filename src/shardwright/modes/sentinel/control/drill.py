@@ -17,10 +17,10 @@ from shardwright.modes.drills.control.writers import CALL_SECONDS, PREFIX, TTL, 
 from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.control.converge import await_contact, converge
+from shardwright.modes.sentinel.control.converge import await_whole, converge
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.drill import choose
-from shardwright.modes.sentinel.state import State, incomplete
+from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
 
 Prove = Callable[[State, Iterable[Finding]], Report]
@@ -60,7 +60,7 @@ def _run(topology: Topology, context: RunContext, order: DrillOrder, target: Dri
             order.load,
             context,
             limit,
-            lambda: incomplete(topology, await_contact("drill", limit, topology, context)),
+            lambda: await_whole("drill", limit, topology, context),
         )
     leading = observe(topology, context.transport).primary
     told, left = read_back(name, writer, leading, context.transport, recovery.struck)
