@@ -53,6 +53,19 @@ def test_a_killed_change_is_finished_by_the_next_run(tmp_path: Path, seed: int) 
             cluster.assert_served()
 
 
+@pytest.mark.parametrize("fatal", [3, pytest.param(9, marks=pytest.mark.long)])
+def test_a_killed_change_is_undone_by_a_run_without_tls(tmp_path: Path, fatal: int) -> None:
+    """Some servers have opened the port for TLS, and do not encrypt their links yet."""
+    with encrypted(tmp_path) as cluster:
+        with pytest.raises(Death):
+            cluster.deploy(BOTH, fatal)
+        proof = cluster.deploy(PLAIN)
+        assert proof.report.healthy, proof.report.findings
+        cluster.assert_served()
+        for port in cluster.made.ports:
+            assert {*cluster.client(port).config_get("cluster-announce-*port").values()} == {"0"}
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_a_killed_change_of_the_ca_is_finished_by_the_next_run(tmp_path: Path, seed: int) -> None:

@@ -72,8 +72,8 @@ class Change:
 
     @property
     def decrypts(self) -> bool:
-        """Whether the server has to stop encrypting its links."""
-        return _encrypted(self.runs) and not _encrypted(self.wants)
+        """Whether the server has to stop encrypting its links, or to close a port that an interrupted run has opened."""
+        return (_encrypted(self.runs) and not _encrypted(self.wants)) or self.closes("tls-port")
 
     @property
     def asks(self) -> bool:
@@ -209,9 +209,8 @@ def _encrypt(change: Change) -> Settings:
 
 
 def _decrypt(change: Change) -> Settings:
-    bus = (
-        {"tls-cluster": "no", "cluster-announce-bus-port": "0", **_protection(change, "no")} if change.bus_port else {}
-    )
+    announced = {"cluster-announce-bus-port": "0", "cluster-announce-tls-port": "0"}
+    bus = {"tls-cluster": "no", **announced, **_protection(change, "no")} if change.bus_port else {}
     return {"tls-replication": "no", **bus, "tls-port": "0", **_told(change)}
 
 
