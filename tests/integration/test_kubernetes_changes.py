@@ -321,6 +321,8 @@ def test_an_adopted_cluster_is_healed_after_all_its_pods_got_new_addresses(envir
         adopt = ["adopt", "app=redis", "--namespace=healed", "--name=taken", f"--directory={tmp_path}", "--force"]
         subprocess.run([SHARDWRIGHT, *adopt], cwd=home, env=env, check=True)
         with redis.RedisCluster(host=first) as client:
+            nodes = client.get_nodes()  # each accepts writes only some seconds after it has joined
+            wait_for(lambda: all(client.cluster_info(node)["cluster_state"] == "ok" for node in nodes))
             client.mset_nonatomic({**keys})
         hand.kubectl("delete", "pods", "--all")
         hand.kubectl("rollout", "status", "statefulset/redis")

@@ -134,7 +134,7 @@ def no_write_lost(outside: Outside, connect) -> Iterator[None]:
         wait_for(lambda: len(confirmed) > 30 or (writer.done() and writer.result()), "writes from outside", 120)
         yield
         before = len(confirmed)
-        wait_for(lambda: len(confirmed) > before + 30, "more writes from outside", 120)
+        wait_for(lambda: len(confirmed) > before + 30 or (writer.done() and writer.result()), "more writes", 120)
     finally:
         over.set()
     writer.result()

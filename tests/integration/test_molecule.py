@@ -12,10 +12,14 @@ from tests.kit.environments import ROOT
 from tests.kit.lab import Lab
 
 COLLECTION = ROOT / "ansible_collections" / "shardwright" / "deploy"
-ELSEWHERE = {"deploy", "drift", "remove", "backup", "restore", "import", "reboot", "nfs_server", "kubernetes"}
+ELSEWHERE = {
+    *("deploy", "drift", "remove", "backup", "restore", "import", "reboot", "nfs_server", "kubernetes"),
+    *("restart", "stop", "start", "prune", "drill"),
+}
 """Roles without a scenario.
 
-See test_ansible_lab.py, test_rebuild_local.py, test_reboot_lab.py, test_nfs_server_role.py and test_kubernetes_changes.py.
+See test_ansible_lab.py, test_rebuild_local.py, test_reboot_lab.py, test_nfs_server_role.py, test_kubernetes_changes.py
+and test_verb_roles_lab.py.
 """
 ROLES = sorted({p.name for p in (COLLECTION / "roles").iterdir() if p.is_dir()} - ELSEWHERE)
 

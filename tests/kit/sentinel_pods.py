@@ -120,7 +120,10 @@ class SentinelPods:
                 told = [self.watch(name) for name in self.names]
                 found[:] = {one["ip"].removesuffix(self.domain) for one in told}
                 copies = sum(self.at(name).info().get("master_link_status") == "up" for name in self.names)
-                return (len(found), copies, {one["flags"] for one in told}) == (1, len(told) - 1, {"master"})
+                if (len(found), copies, {one["flags"] for one in told}) == (1, len(told) - 1, {"master"}):
+                    # A link that is up may still lead to the old primary, or lack the first acknowledgement.
+                    info = self.at(found[0]).info("replication")
+                    return [info[f"slave{n}"]["state"] for n in range(info["connected_slaves"])] == ["online"] * copies
             return False
 
         wait_for(whole, limit=150)
