@@ -12,6 +12,7 @@ import os
 import shlex
 import signal
 import subprocess
+import time
 from base64 import b64encode
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,7 +24,7 @@ from tests.kit.environments import CANARY, SHARDWRIGHT
 from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.lab.common import LabError
-from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand
+from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, read_until, start_by_hand
 from tests.kit.reconciling import is_healed, lose_two_primaries, members
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
@@ -75,8 +76,7 @@ def test_an_image_that_no_node_has_and_a_quota_are_named_and_once_corrected_forg
 
 def test_a_deploy_that_is_killed_is_finished_by_the_next(environment: Pods) -> None:
     process = environment.start("deploy")
-    assert process.stdout is not None
-    next(line for line in process.stdout if "introduce" in line)
+    read_until(process, "introduce")
     process.send_signal(signal.SIGKILL)
     process.communicate()
     code, said = environment.run("deploy")
@@ -310,13 +310,27 @@ def test_a_removal_keeps_the_volumes_and_a_later_deploy_finds_the_data(pods: Pod
     assert len(pods.kubectl("get", "persistentvolumeclaims", "--output=name").split()) >= 6
 
     process = pods.start("deploy")
-    assert process.stdout is not None
-    next(line for line in process.stdout if "pods: " in line)
+    read_until(process, "pods: ")
     pods.lab.restart_api()
     said = process.communicate(timeout=200)[0]
     assert process.returncode == 0, said
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
         assert [client.get(f"left{n}") for n in range(100)] == [str(n).encode() for n in range(100)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("delay", [0, 1, 1.5, 2, 3])
+def test_a_deploy_that_meets_the_ending_pods_of_a_removal_needs_no_consent(pods: Pods, delay: float) -> None:
+    """With some of these delays, containers would end just while the deploy reads their volumes."""
+    keys = {f"ending{n}": str(delay) for n in range(100)}
+    with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
+        client.mset_nonatomic(keys)
+    code, said = pods.run("remove", "--data", "allow=stops-servers")
+    assert code == 0, said
+    time.sleep(delay)
+    code, said = pods.run("deploy")
+    assert code == 0, said
+    assert lost_writes(pods.address(), keys) == 0
 
 
 @pytest.mark.long

@@ -215,6 +215,17 @@ class Pods:
         return bool(told) and all((t["cluster_state"], t["cluster_slots_ok"]) == ("ok", "16384") for t in told)
 
 
+def read_until(process: subprocess.Popen[str], text: str) -> None:
+    """Read the output of a command up to the line with this text. If it ends before, fail with all that it said."""
+    assert process.stdout is not None
+    said = ""
+    for line in process.stdout:
+        if text in line:
+            return
+        said += line
+    raise AssertionError(f"the command ended without saying {text!r}:\n{said}")
+
+
 def lost_writes(address: str, acknowledged: Mapping[str, str], password: str | None = CANARY) -> int:
     """How many of these keys do not have their value."""
     with redis.RedisCluster(host=address, password=password, decode_responses=True, socket_timeout=30) as client:

@@ -8,13 +8,14 @@ from types import SimpleNamespace
 import pytest
 from tests.kit.fake_cluster.clock import VirtualClock
 
+from shardwright.app.kubernetes.disks import Volumes
 from shardwright.errors import ApplyError
 from shardwright.model.progress import no_progress
 from shardwright.platforms.kubernetes.control.disk_pods import DiskPods, end_disk_pods
 from shardwright.platforms.kubernetes.control.readiness import Readiness
 from shardwright.platforms.kubernetes.control.try_modules import _await_result
 from shardwright.platforms.kubernetes.control.volumes import GONE_LIMIT, release_set
-from shardwright.platforms.kubernetes.control.watch_pods import PodWait
+from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods
 from shardwright.platforms.kubernetes.ownership import MARK
 
 SPEC = SimpleNamespace(name="cache")
@@ -107,6 +108,19 @@ def test_a_disk_pod_gets_more_time_once_it_exists(pods, limit):
     mounts._await({"one-0": "disk"})
     assert (mounts.running, "it has not started" in mounts.failures["one-0"]) == ({}, True)
     assert limit <= api.looks[-1] <= limit + 2
+
+
+@pytest.mark.parametrize(("deleted", "silent", "seconds"), [(True, True, 20), (True, False, 0), (False, True, 0)])
+def test_only_the_volume_of_a_silent_and_deleted_pod_is_read_after_a_wait(deleted, silent, seconds):
+    pod = pending("one-0", "n1")
+    pod["spec"]["containers"][0]["name"] = "server"
+    pod["status"] = {"phase": "Running", "containerStatuses": [{"name": "server", "state": {"running": {}}}]}
+    pod["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z"} if deleted else {}
+    api = FrozenApi("Pod", Pod=[pod])
+    platform = SimpleNamespace(api=api, clock=api.clock, spec=SPEC)
+    volumes = Volumes(platform, SimpleNamespace(progress=no_progress), read_pods(api, "cache"))
+    volumes._await_deleted(["one-0"] if silent else [])
+    assert api.clock.now() == pytest.approx(seconds, abs=0.3)
 
 
 def test_a_run_goes_on_if_disk_pods_do_not_end():

@@ -10,7 +10,6 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property
 from typing import Any
 
 from shardwright.app.kubernetes.power import await_end
@@ -35,12 +34,15 @@ from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb
 from shardwright.server.disk_facts import parse_disk
 from shardwright.server.replies import printable
+from shardwright.waiting import Wait
 
 CONNECT_SECONDS = 10.0
 LOOK_SECONDS = 20.0
 """Time limit in seconds for a script that reads no whole files."""
 EMPTY_GRACE = 10
 """Seconds for a pod without data to end. A container that is just starting may miss its signal, and use all of them."""
+ENDING_LIMIT = 20.0
+"""Seconds to wait for deleted pods before their volumes are read. One with much data, or a frozen one, takes longer."""
 PHASE = "read the volumes"
 
 
@@ -50,6 +52,7 @@ class Volumes:
 
     platform: KubernetesPlatform
     session: Session
+    _pods: Mapping[str, PodState] = field(default_factory=dict)
     _templates: dict[str, Mapping[str, Any]] = field(default_factory=dict)
 
     def read(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
@@ -84,23 +87,22 @@ class Volumes:
         """Whether this run may create pods. A preview takes no lock."""
         return self.platform.locks
 
-    @cached_property
-    def _pods(self) -> Mapping[str, PodState]:
-        return read_pods(self.platform.api, self.platform.spec.name)
-
     def _read(self, names: Collection[str], stopped: Collection[str]) -> dict[str, Disk]:
         api, platform = self.platform.api, self.platform
         if self._changes:
             end_disk_pods(api, platform.clock, platform.spec.name)
+        self._pods = read_pods(api, platform.spec.name)
         disks = dict(self._without_looking(names))
         if not may_exec(api):
             return dict.fromkeys(names, Disk(unknown="this user may not create pods/exec")) | disks
+        if self._changes:
+            self._await_deleted({*stopped} - disks.keys())
         running = {
             name: name for name in names if name not in disks and name in self._pods and self._pods[name].running
         }
         disks |= self._survey(running, stopped)
-        # In a crash loop, a container may end while it is read.
-        ended = [name for name in running if disks[name].unknown and self._pods[name].starting]
+        # In a crash loop, or in a pod that is deleted, a container may end while it is read.
+        ended = [name for name in running if disks[name].unknown and not self._pods[name].answers]
         others = [name for name in names if name not in disks] + ended
         if not others:
             return disks
@@ -111,6 +113,20 @@ class Volumes:
             disks |= self._survey(mounts.running, stopped)
         failures = mounts.failures.items()
         return disks | {name: Disk(unknown=f"no pod could mount its volume: {why}") for name, why in failures}
+
+    def _await_deleted(self, names: Collection[str]) -> None:
+        """Let those of these pods end that are being deleted. Until then, their servers hand over and save."""
+        platform = self.platform
+        ending = {pod.uid for name, pod in self._pods.items() if name in names and pod.running and pod.leaving}
+        if not ending:
+            return
+
+        def left() -> str:
+            self._pods = read_pods(platform.api, platform.spec.name)
+            return min((name for name, pod in self._pods.items() if pod.uid in ending and pod.running), default="")
+
+        wait = Wait(platform.clock, ENDING_LIMIT, progress=self.session.progress, phase=PHASE)
+        wait.still_missing(left, "{} has not ended yet".format)
 
     def _without_looking(self, names: Collection[str]) -> Iterator[tuple[str, Disk]]:
         """The disks of members on lost nodes, and of those without a volume."""
