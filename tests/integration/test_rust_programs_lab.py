@@ -88,7 +88,7 @@ def test_deploys_backups_and_restores_never_sync_the_whole_machine(host: LabHost
     for name in (
         ".shardwright-running.new",
         "6379.nodes.conf.new",
-        "snapshot",
+        ".shardwright-seed/incoming",
         "manifest.json",
         "/etc/shardwright/trial",
     ):
