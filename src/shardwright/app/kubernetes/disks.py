@@ -68,6 +68,7 @@ class Volumes:
     def set_aside(self, names: Collection[str]) -> None:
         """See `Site.set_aside`. Kubernetes starts a server again unless its StatefulSet is stopped."""
         self.session.require_lock()
+        self._pods = read_pods(self.platform.api, self.platform.spec.name)
         with self._mounted(names) as mounts:
             for name, why in mounts.failures.items():
                 raise _not_moved(name, f"no pod could mount its volume: {why}")
