@@ -6,7 +6,6 @@ import os
 import shutil
 import stat
 import subprocess
-import time
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,6 +18,10 @@ from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.state import host_questions
 
 SHELLS = [name for name in ("dash", "bash", "busybox") if shutil.which(name)]
+
+FOLDER = f"test{os.getpid()}"
+CHANGE = f"{bootstrap.CHANGE} {FOLDER}"
+"""With a lock and work directories that no other test has."""
 
 
 @pytest.fixture(params=SHELLS)
@@ -47,7 +50,7 @@ def carried_out(
     look = "printf 'uid\\t0\\troot\\nend\\n'"
     text = script or change_script.batch_script(found, blueprint, "debian", look, lock_wait=1)
     done = subprocess.run(
-        [str(sh / "sh"), "-c", bootstrap.CHANGE, "shardwright", "plain"],
+        [str(sh / "sh"), "-c", CHANGE, "shardwright", "plain"],
         input=f"{text}\n#complete\n",
         env={"PATH": f"{sh}:/usr/sbin:/usr/bin:/sbin:/bin", "XDG_RUNTIME_DIR": str(sh.parent)},
         capture_output=True,
@@ -129,7 +132,7 @@ def test_a_kernel_setting_that_fails_is_a_warning(sh: Path, tmp_path: Path, blue
 def test_a_batch_that_did_not_arrive_whole_is_not_run(sh: Path, tmp_path: Path) -> None:
     marker = tmp_path / "ran"
     done = subprocess.run(
-        [str(sh / "sh"), "-c", bootstrap.CHANGE, "shardwright", "plain"],
+        [str(sh / "sh"), "-c", CHANGE, "shardwright", "plain"],
         input=f"touch '{marker}'\n",
         env={"PATH": f"{sh}:/usr/sbin:/usr/bin:/sbin:/bin", "XDG_RUNTIME_DIR": str(tmp_path)},
         capture_output=True,
@@ -147,18 +150,13 @@ def test_nothing_is_left_behind(sh: Path, tmp_path: Path, blueprint: Blueprint) 
 
 
 def assert_none_left(base: Path) -> None:
-    """No directory of a run stays; those of tests that run beside this one come and go."""
-    begun = {path for where in (Path("/run"), base) for path in where.glob("shardwright-run.*")}
-    deadline = time.monotonic() + 20
-    while left := {path for path in begun if path.exists()}:
-        assert time.monotonic() < deadline, left
-        time.sleep(0.05)
+    assert [path for where in (Path("/run"), base) for path in where.glob(f"shardwright-run-{FOLDER}.*")] == []
 
 
 def test_what_a_killed_run_has_left_goes_with_the_next_batch(sh: Path, tmp_path: Path, blueprint: Blueprint) -> None:
     """SIGKILL to the shell itself, as a pipeline gives to a whole process group: no trap cleans up after that."""
     base = Path("/run") if os.geteuid() == 0 else tmp_path
-    left = base / "shardwright-run.killed"
+    left = base / f"shardwright-run-{FOLDER}.killed"
     left.mkdir(0o700)
     (left / "script").write_text("a secret")
     carried_out(sh, [change(File(str(tmp_path / "file"), "content", "", "", "0600"))], blueprint)
@@ -168,7 +166,7 @@ def test_what_a_killed_run_has_left_goes_with_the_next_batch(sh: Path, tmp_path:
 def test_nothing_is_left_behind_by_a_deploy_that_dies_while_it_sends(sh: Path, tmp_path: Path) -> None:
     """Nobody reads any more what the host says: the shell would end of that before it has cleaned up."""
     with subprocess.Popen(
-        [str(sh / "sh"), "-c", bootstrap.CHANGE, "shardwright", "plain"],
+        [str(sh / "sh"), "-c", CHANGE, "shardwright", "plain"],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,

@@ -15,6 +15,7 @@ from shardwright.model.process import server_of
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.lock import ClusterLock
+from shardwright.platforms.hosts.control.lock_scope import folder_key
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
@@ -151,7 +152,8 @@ def host_access(environment: Environment) -> Iterator[HostAccess]:
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
     with open_connections(environment.spec.hosts) as connections:
-        yield HostAccess(environment.spec, environment.blueprints, HostShell(connections))
+        shell = HostShell(connections, folder=folder_key(environment.spec))
+        yield HostAccess(environment.spec, environment.blueprints, shell)
 
 
 def _platform(
@@ -164,7 +166,7 @@ def _platform(
     from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
     from shardwright.platforms.hosts.control.try_guards import try_guards
 
-    spec, shell = environment.spec, HostShell(connections)
+    spec, shell = environment.spec, HostShell(connections, folder=folder_key(environment.spec))
 
     def warn(host: HostSpec, text: str) -> None:
         say(f"{subject(host)}: {text}")

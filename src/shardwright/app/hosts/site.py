@@ -43,6 +43,7 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.key_record import write_key_record
 from shardwright.platforms.hosts.control.lock import ClusterLock
+from shardwright.platforms.hosts.control.lock_scope import folder_key
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
@@ -128,7 +129,7 @@ class HostSite(RunHosts):
         self.connections, self.operations = connections, front_end.operations
         self._unsettled = front_end.unsettled
         self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
-        self._shell = HostShell(connections, self._left_out)
+        self._shell = HostShell(connections, self._left_out, folder=folder_key(spec))
         self.allowed_on: dict[str, Collection[str]] = {}
         self.warned = False
         trust, by_address = HostPaths.trust_of(spec), not spec.allows_dns_certificates

@@ -67,7 +67,7 @@ as_root sh -c '
 umask 077
 base=${XDG_RUNTIME_DIR:-${TMPDIR:-/tmp}}
 if [ "$(id -u)" = 0 ] && [ -d /run ] && [ -w /run ]; then base=/run; fi
-lock=$base/shardwright-change.$(id -u).lock
+lock=$base/shardwright-change${1:+-$1}.$(id -u).lock
 (set -C; [ -e "$lock" ] || [ -L "$lock" ] || : >"$lock")
 [ -f "$lock" ] && [ ! -L "$lock" ] && [ -O "$lock" ] ||
   { echo "$lock is missing or belongs to another user: delete it as root, or set TMPDIR" >&2; exit 97; }
@@ -79,16 +79,17 @@ until ! command -v flock >/dev/null || flock -n 9; do
   sleep 1
 done
 command -v flock >/dev/null || older="-mmin +60"
-find "$base" -maxdepth 1 -name "shardwright-run.*" -user "$(id -u)" $older -exec rm -rf {} + 2>/dev/null
-work=$(mktemp -d "$base/shardwright-run.XXXXXX") || exit 97
+find "$base" -maxdepth 1 -name "shardwright-run${1:+-$1}.*" -user "$(id -u)" $older -exec rm -rf {} + 2>/dev/null
+work=$(mktemp -d "$base/shardwright-run${1:+-$1}.XXXXXX") || exit 97
 trap "rm -rf \\"$work\\"" EXIT
 trap "exit 98" HUP INT TERM PIPE
 cat >"$work/script"
 if [ "$(tail -n 1 "$work/script")" != "#complete" ]; then echo truncated; exit 99; fi
 sh "$work/script" "$work" </dev/null 9>&-
-'
-"""
+' sh"""
 )
+"""Runs one changing script at a time. If a word follows, only scripts with the same word wait for each other."""
+
 # Everything except tab, printable ASCII, and U+0080 to U+FFFF. As a negated set ([^...]) it takes 8 ms to compile.
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f\U00010000-\U0010ffff]")
 

@@ -19,10 +19,12 @@ class HostShell:
     Args:
         connections: the logins of the front end.
         left_out: names of the hosts on which no script may run (``--limit``).
+        folder: the `folder_key` of the cluster.
     """
 
-    def __init__(self, connections: Connections, left_out: Container[str] = ()) -> None:
+    def __init__(self, connections: Connections, left_out: Container[str] = (), *, folder: str = "") -> None:
         self._connections, self._left_out = connections, left_out
+        self._change = f"{bootstrap.CHANGE} {folder}"
 
     def read(self, host: HostSpec, script: str, *, seconds: float) -> Output:
         """See `ports.Shell.read`."""
@@ -31,9 +33,9 @@ class HostShell:
     def change(self, host: HostSpec, script: str, *, seconds: float, attachment: bytes = b"") -> Output:
         """See `ports.Shell.change`."""
         if not attachment:
-            return self._run(host, bootstrap.CHANGE, f"{script}\n{bootstrap.COMPLETE}", seconds)
+            return self._run(host, self._change, f"{script}\n{bootstrap.COMPLETE}", seconds)
         root = self._root(host)
-        start = bootstrap.root_input(bootstrap.CHANGE, root, f"{script}\n").encode()
+        start = bootstrap.root_input(self._change, root, f"{script}\n").encode()
         return self._send(host, root, [start, attachment, bootstrap.COMPLETE.encode()], seconds)
 
     def upload(self, host: HostSpec, script: str, parts: Iterable[bytes], *, seconds: float) -> Output:

@@ -30,6 +30,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import printable
 from shardwright.platforms.hosts.bootstrap import AS_ROOT, BEGINS, NO_SUDO, Root, root_input
 from shardwright.platforms.hosts.control.connections import Connections, Stream
+from shardwright.platforms.hosts.control.lock_scope import cluster_keys
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import password_rejected, subject
 from shardwright.spec.model import ClusterSpec, HostSpec
@@ -46,29 +47,37 @@ _ANSWER = "lock\t"
 
 # The first line of the file names the run that holds it. By the second, a run finds that two hosts are one machine.
 # Whoever can read the file can lock it. In /tmp, another user may have made it first.
+# A local cluster locks its keys. It shares the lock of its name, which keeps out runs that lock only that.
 _HOLD = r"""
 export LC_ALL=C
 answer() { printf 'lock\t%s\n' "$1"; }
 base=/run
 if [ "$(id -u)" != 0 ] || [ ! -w /run ]; then base=${XDG_RUNTIME_DIR:-/tmp}; fi
-lock=$base/shardwright-deploy-$1.lock
+stem=$base/shardwright-deploy-$1 owner=$2 tries=$3 silence=$4 token=$5
+shift 5
 command -v flock >/dev/null || { answer "flock is missing"; exit 0; }
 umask 077
-(set -C; [ -e "$lock" ] || [ -L "$lock" ] || : >"$lock")
-[ -f "$lock" ] && [ ! -L "$lock" ] && [ -O "$lock" ] && chmod 600 "$lock" ||
-  { answer "$lock can't be written, or belongs to another user"; exit 0; }
-exec 9>>"$lock"
-tries=$3
-until flock -n 9; do
-  if [ "$(tail -n 1 "$lock")" = "$5" ]; then answer shared; exit 0; fi
-  tries=$((tries - 1))
-  if [ $tries -le 0 ]; then answer "busy $(head -n 1 "$lock")"; exit 0; fi
-  sleep 1
-done
-printf '%s\n' "$2" "$5" >"$lock"
+descriptor=9
+take() { # FILE, -x or -s
+  (set -C; [ -e "$1" ] || [ -L "$1" ] || : >"$1")
+  [ -f "$1" ] && [ ! -L "$1" ] && [ -O "$1" ] && chmod 600 "$1" ||
+    { answer "$1 can't be written, or belongs to another user"; exit 0; }
+  eval "exec $descriptor>>\"\$1\""
+  until flock -n "$2" $descriptor; do
+    if [ "$(tail -n 1 "$1")" = "$token" ]; then answer shared; exit 0; fi
+    tries=$((tries - 1))
+    if [ $tries -le 0 ]; then answer "busy $(head -n 1 "$1")"; exit 0; fi
+    sleep 1
+  done
+  printf '%s\n' "$owner" "$token" >"$1"
+  descriptor=$((descriptor - 1))
+}
+if [ $# = 0 ]; then take "$stem.lock" -x; else take "$stem.lock" -s; fi
+for key; do take "$stem.$key.lock" -x; done
 answer held
-while [ -n "$(timeout "$4" dd bs=1 count=1 2>/dev/null)" ]; do printf .; done
-: >"$lock"
+while [ -n "$(timeout "$silence" dd bs=1 count=1 2>/dev/null)" ]; do printf .; done
+: >"$stem.lock"
+for key; do : >"$stem.$key.lock"; done
 """
 
 
@@ -246,7 +255,7 @@ class ClusterLock:
             return _Attempt(host, _Result.IMPOSSIBLE, f"ssh to {error.message}")
         except OSError as error:
             return _Attempt(host, _Result.IMPOSSIBLE, f"ssh to {subject(host)}: {error}")
-        arguments = self._spec.name, lock_owner(), str(tries), str(SILENCE_SECONDS), token
+        arguments = self._spec.name, lock_owner(), str(tries), str(SILENCE_SECONDS), token, *cluster_keys(self._spec)
         hold = shlex.join(["sh", "-c", _HOLD, "shardwright-lock", *arguments])
         program = f'exec 2>/dev/null{AS_ROOT}[ -n "$refused" ] || as_root {hold}'
         with suppress(OSError):  # then there is no answer
