@@ -9,7 +9,7 @@ import signal
 import pytest
 from hypothesis import HealthCheck, settings
 from tests.kit import durations
-from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of
+from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of, shuffled
 from xdist.remote import Producer
 from xdist.scheduler.protocol import Scheduling
 
@@ -40,6 +40,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Lets a run have the tests that take too long for every run, and only a part of its tests."""
     parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
     parser.addoption("--part", type=parse_part, metavar="K/N", help="run part K of N parts of about equal time")
+    parser.addoption("--shuffle", type=int, metavar="SEED", help="run the groups of tests in a random order")
 
 
 @pytest.hookimpl(trylast=True)
@@ -56,7 +57,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         seconds = {test: duration for test, duration in seconds.items() if test in share}
     config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in seconds])
     by_id = {item.nodeid: item for item in items}
-    items[:] = [by_id[test] for test in (longest_first(seconds) if hasattr(config, "workerinput") else seconds)]
+    order = list(seconds)
+    if (seed := config.getoption("--shuffle")) is not None:
+        order = shuffled(order, seed)
+    elif hasattr(config, "workerinput"):
+        order = longest_first(seconds)
+    items[:] = [by_id[test] for test in order]
 
 
 def pytest_collection_finish() -> None:

@@ -90,6 +90,13 @@ def test_a_run_with_processes_starts_with_the_longest_group_and_leaves_out_long_
     ]
 
 
+def test_a_shuffled_run_has_another_order_and_keeps_that_of_each_group(project: Path) -> None:
+    first, second = (passed(project, "--long", f"--shuffle={seed}") for seed in (1, 2))
+    assert first != second
+    assert sorted(first) == sorted(second)
+    assert len(first) == 8
+
+
 def test_an_update_keeps_the_durations_of_tests_that_did_not_run(project: Path) -> None:
     passed(project, "tests/integration", SHARDWRIGHT_UPDATE_DURATIONS="1")
     too_short, gone = "tests/integration/test_shared.py::test_first", "tests/integration/test_gone.py::test_gone"

@@ -7,7 +7,6 @@ SHARDWRIGHT_UPDATE_GOLDEN=1 pytest tests/docs/test_readme_runs.py
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import re
@@ -15,12 +14,12 @@ import shutil
 import socket
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from tests.docs.pages import ROOT, blocks, commands
+from tests.kit.ports import FOUR_DIGITS, block
 
 README = ROOT / "README.md"
 FIRST_RUN = Path(__file__).with_name("first_run.txt")
@@ -95,12 +94,8 @@ def free(port: int) -> bool:
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Iterator[Checkout]:
-    with (Path(tempfile.gettempdir()) / f"shardwright-test-readme-{os.getuid()}").open("w") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)  # against other runs of these tests; the test's timeout is the limit
-        # Four digits, as the README's have, for the widths of columns.
-        blocks_of_ports = (range(first, first + 6) for first in range(7700, 9900, 10))
-        chosen = next(ports for ports in blocks_of_ports if all(free(p) and free(p + 10_000) for p in ports))
-        made = Checkout(tmp_path / "shardwright", chosen[0])
+    with block(6, FOUR_DIGITS) as ports:
+        made = Checkout(tmp_path / "shardwright", ports[0])
         yield made
         done = made.run("pyinfra -y inventories/local/inventory.py deploy/remove.py --data confirm_data=local")
         assert done.returncode == 0, done.stdout

@@ -31,7 +31,7 @@ REFUSED = 78
 
 @pytest.fixture(autouse=True)
 def _alone() -> Iterator[None]:
-    with fixed_ports("units"):
+    with fixed_ports(range(22000, 22100)):
         yield
 
 

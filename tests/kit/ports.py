@@ -1,70 +1,65 @@
 """Reserves ports for test servers, so that no two test processes on this machine use the same ones.
 
 Client ports are in 10000-10999 and 12100-12759. Bus ports are 10,000 higher, and those of Sentinels 20,000. All of them
-are below the range that the system uses for outgoing connections. Each block of ports has a lock file. The kernel
-releases the lock when the process ends, even if it is killed.
+are below the range that the system uses for outgoing connections. A reservation is an abstract Unix socket. Like a port,
+it holds for all users and checkouts in one network namespace, and ends with its process.
 """
 
 from __future__ import annotations
 
-import fcntl
+import errno
 import os
 import socket
-import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
-from typing import IO
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from functools import partial
+
+from tests.kit.waiting import wait_for
 
 SIZE = 10
 """Number of ports in a block."""
-_STARTS = [*range(10_000, 11_000, SIZE), *range(12_100, 12_760, SIZE)]
+_STARTS = (*range(10_000, 11_000, SIZE), *range(12_100, 12_760, SIZE))
+FOUR_DIGITS = range(7700, 9900, SIZE)
+"""Other blocks, for tests that compare the widths of columns with the manual."""
 
 
 @contextmanager
-def block(count: int = SIZE) -> Iterator[range]:
+def block(count: int = SIZE, starts: Sequence[int] = _STARTS) -> Iterator[range]:
     """Reserve `count` client ports until the context ends. Their bus and Sentinel ports are free, too.
 
     Raises:
         RuntimeError: no block is free.
     """
-    blocks = -(-count // SIZE)
-    locks = Path(tempfile.gettempdir()) / f"shardwright-test-ports-{os.getuid()}"
-    locks.mkdir(exist_ok=True)
-    offset = os.getpid() * 7 % len(_STARTS)
-    for at in range(len(_STARTS)):
-        starts = [_STARTS[(offset + at + n) % len(_STARTS)] for n in range(blocks)]
-        if starts != list(range(starts[0], starts[0] + blocks * SIZE, SIZE)):
-            continue
-        held = [(locks / str(start)).open("w") for start in starts]
-        try:
-            if all(_taken(file) for file in held):
-                ports = range(starts[0], starts[0] + count)
-                if all(_free(port + more) for port in ports for more in (0, 10_000, 20_000)):
-                    yield ports
-                    return
-        finally:
-            for file in held:
-                file.close()
+    offset = os.getpid() * 7 % len(starts)
+    for first in (*starts[offset:], *starts[:offset]):
+        ports = range(first, first + count)
+        with ExitStack() as reservations:
+            is_ours = all(start in starts and _reserve(start, reservations) for start in ports[::SIZE])
+            if is_ours and all(_free(port + more) for port in ports for more in (0, 10_000, 20_000)):
+                yield ports
+                return
     raise RuntimeError("no free block of ports")
 
 
 @contextmanager
-def fixed_ports(test: str) -> Iterator[None]:
-    """For a test with fixed ports: waits until no other process runs `test`.
-
-    The timeout of the test limits the wait.
-    """
-    with (Path(tempfile.gettempdir()) / f"shardwright-test-{test}-{os.getuid()}").open("w") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
+def fixed_ports(ports: Iterable[int]) -> Iterator[None]:
+    """For a test that can't choose its ports: waits until no other test has reserved them."""
+    with ExitStack() as reservations:
+        for start in sorted({port - port % SIZE for port in ports}):
+            wait_for(partial(_reserve, start, reservations), f"no other test has the ports from {start} on", 500)
         yield
 
 
-def _taken(file: IO[str]) -> bool:
+def _reserve(start: int, reservations: ExitStack) -> bool:
+    reservation = socket.socket(socket.AF_UNIX)
     try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
+        reservation.bind(f"\0shardwright-test-ports-{start}")
+    except OSError as error:
+        reservation.close()
+        if error.errno != errno.EADDRINUSE:
+            raise
         return False
+    reservations.enter_context(reservation)
     return True
 
 

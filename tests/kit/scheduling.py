@@ -7,9 +7,10 @@ ports, or what an earlier test has left.
 from __future__ import annotations
 
 import argparse
+import random
 import re
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from xdist.scheduler import LoadFileScheduling
@@ -26,21 +27,6 @@ INDEPENDENT = (
     "tests/integration/test_way_back.py::test_the_way_back_with_sentinels",
 )
 """Here, each class is a group, and so is each test outside of a class. They have no fixed ports or names of labs."""
-
-SAME_NAME = {
-    "source": ("test_backup.py",),
-    "cache": (
-        *("test_backup_schedule.py", "test_adopt_sentinels.py"),
-        *("test_first_minutes.py", "test_readme_runs.py"),
-    ),
-    "lost": ("test_restore_lost.py",),
-    "taken": (
-        *("test_adopt_access.py", "test_adopted_cluster.py", "test_adopted_server.py"),
-        *("test_takeover_local.py", "test_examples.py"),
-    ),
-    "talk": ("test_command_line.py",),
-}
-"""A cluster's lock on this machine goes by its name. Files whose clusters have the same name are one group."""
 
 
 class Part(NamedTuple):
@@ -61,9 +47,6 @@ def file_of(test: str) -> str:
 
 def group_of(test: str) -> str:
     """The name of the group of the test with this ID."""
-    for name, files in SAME_NAME.items():
-        if file_of(test).rpartition("/")[2] in files:
-            return name
     if not test.startswith(INDEPENDENT):
         return file_of(test)
     file, *classes, _ = test.partition("[")[0].split("::")
@@ -84,6 +67,15 @@ def longest_first(seconds: Mapping[str, float]) -> list[str]:
     for test in seconds:
         longest[file_of(test)] = max(longest[file_of(test)], groups[group_of(test)])
     return sorted(seconds, key=lambda test: (-longest[file_of(test)], file_of(test)))
+
+
+def shuffled(tests: Iterable[str], seed: int) -> list[str]:
+    """The tests, with the files in a random order, and the groups of each file too. Each process gets the same order."""
+
+    def rank(name: str) -> float:
+        return random.Random(f"{seed} {name}").random()
+
+    return sorted(tests, key=lambda test: (rank(file_of(test)), rank(group_of(test))))
 
 
 def share_of(part: Part, seconds: Mapping[str, float]) -> set[str]:

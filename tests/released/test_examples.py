@@ -50,7 +50,7 @@ def project(request, tmp_path):
 def serving(project):
     """For a test that starts the servers of this environment. Their ports are fixed."""
     shutil.copy(default_bundle(), project.directory / "engine.tar.gz")
-    with fixed_ports(f"released-{project.name}"):
+    with fixed_ports(project.ports):
         try:
             yield project
         finally:

@@ -38,7 +38,7 @@ def running(request, tmp_path_factory):
     """The project, deployed by its own script without any consent. Its data directories are tied to their ports."""
     project = with_engine(request.param, tmp_path_factory.mktemp("running"))
     (project.environment / "tls/local.pem").unlink(missing_ok=True)  # the CA's key must issue a new one
-    with fixed_ports("released"):
+    with fixed_ports(project.ports):
         try:
             project.pyinfra("cluster")
             yield project
