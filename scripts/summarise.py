@@ -1,7 +1,8 @@
 """Sums up what scripts/test ran: times, what failed, what could not be run and why, and the counts as the last line.
 
 Reads pytest's JUnit files and the notes that scripts/test leaves beside them. A section without results, or that ended
-badly although all its tests passed, counts as one failure: silence is no success. Exit code 0: nothing failed.
+badly although all its tests passed, counts as one failure: silence is no success. In a strict run, so does a section that
+was left out, or whose tests were all skipped. Exit code 0: nothing failed.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ class Sum:
     passed: int = 0
     failures: list[str] = field(default_factory=list)
     skips: Counter[str] = field(default_factory=Counter)
+    left_out: list[str] = field(default_factory=list)
     seconds: dict[str, int] = field(default_factory=dict)
 
 
@@ -31,6 +33,7 @@ def read_section(total: Sum, results: Path, name: str, code: int) -> None:
     """Add the tests of one pytest run that ended with `code`."""
     file = results / f"{name}.xml"
     before = len(total.failures)
+    passed_before = total.passed
     found = False
     try:
         for case in ElementTree.parse(file).iter("testcase"):  # noqa: S314 - pytest wrote it just now
@@ -43,6 +46,8 @@ def read_section(total: Sum, results: Path, name: str, code: int) -> None:
         total.failures.append(f"there were no {name} tests to run")
     elif code not in (0, TESTS_FAILED) or (code == TESTS_FAILED and len(total.failures) == before):
         total.failures.append(f"the {name} tests: pytest ended with {code}")
+    elif total.passed == passed_before and len(total.failures) == before:
+        total.left_out.append(f"{name} tests")
 
 
 def read_case(total: Sum, case: ElementTree.Element) -> None:
@@ -76,6 +81,7 @@ def read_notes(results: Path) -> Iterator[list[str]]:
 def main(results: Path) -> int:
     """Print the summary; 1 where something failed."""
     total = Sum()
+    strict = False
     for note in read_notes(results):
         match note:
             case ["section", name, code]:
@@ -86,10 +92,18 @@ def main(results: Path) -> int:
                 total.failures.append(what)
             case ["not run", what, reason]:
                 total.skips[f"{what}: {reason}"] += 1
+            case ["left out", what, reason]:
+                total.skips[f"{what}: {reason}"] += 1
+                total.left_out.append(what)
+            case ["strict"]:
+                strict = True
             case ["time", what, seconds]:
                 total.seconds[what] = int(seconds)
             case other:
                 total.failures.append(f"scripts/test left a note that says nothing: {other}")
+    if strict:
+        for section in total.left_out:
+            total.failures.append(f"the {section} were left out, see why below; without --strict, that is no failure")
     print("\n==== minutes and seconds; sections overlap ====\n")
     for what, seconds in total.seconds.items():
         print(f"{seconds // 60:3}:{seconds % 60:02}  {what}")
