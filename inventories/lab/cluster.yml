@@ -2,7 +2,7 @@
 # Redis comes from the hosts' own packages. Every field is described in docs/spec.md.
 # Addresses, key and host keys are those of the first lab of a machine; `python3 -m tests.kit.lab inventory` shows yours.
 name: lab
-engine: redis # or valkey, with suite: bookworm-backports; or bundled
+engine: redis # or bundled
 shards: 3
 replicas: 1
 spread: zone

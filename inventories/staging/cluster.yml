@@ -9,9 +9,9 @@
 name: staging # goes into unit names and paths on the hosts
 
 engine:
-  product: valkey # redis, valkey: from the hosts' packages; bundled: travels from the control machine
-  version: ">=8.0,<10" # quoted: YAML would read 7.10 as 7.1
-  suite: bookworm-backports # Debian 12 has Valkey only there; leave it out where the host's own release has it
+  product: valkey # redis, valkey: from packages; bundled: copied from the control machine
+  version: "9.1" # quoted: YAML would read 7.10 as 7.1
+  repository: valkey # Valkey's own packages; leave it out to use those of the distribution
   # bundle: ../../bundles/valkey.tar.gz # with product bundled: one that `shardwright bundle build` made
 
 shards: 3 # at least 3, as a majority of primaries must be left when one fails
