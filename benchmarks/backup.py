@@ -66,7 +66,7 @@ def main() -> None:
         for name, times in seconds.items()
     ]
     text = (
-        f"{options.rounds} rounds, {options.keys:,} keys of 100 random bytes; load {begun} at the start. "
+        f"Rounds: {options.rounds}; {options.keys:,} keys of 100 random bytes; load {begun} at the start. "
         f"Without a backup, the client's p99 is {Spread.of(p99['idle']).text(2)} ms.\n\n"
         f"{table(['command', 'seconds', 'keys/s', 'client p99, ms'], rows)}"
     )

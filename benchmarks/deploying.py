@@ -274,7 +274,7 @@ def _versus_text(rows: Sequence[Row], version: str) -> str:
         lines.append([case, tool, wall.text(), cpu.text(), *counted, ratio])
     heads = ["run", "tool", "wall, s", "CPU here, s", "connections", "sessions", "most on a host", "against ours"]
     rounds = _of(rows, "wall", tool=OURS, case=FIRST).runs
-    head = f"{HOSTS} hosts, {rounds} rounds, {version}; medians, range in parentheses."
+    head = f"Rounds: {rounds}; {HOSTS} hosts, {version}."
     return f"{head}\n\n{table(heads, lines)}\n\n{_roles_text(rows)}"
 
 

@@ -76,7 +76,7 @@ def main() -> None:
     finally:
         lab.down()
     text = (
-        f"{options.rounds} rounds, {options.hosts} hosts, {options.keys:,} keys of 100 bytes, {megabytes:,.0f} MB of "
+        f"Rounds: {options.rounds}; {options.hosts} hosts, {options.keys:,} keys of 100 bytes, {megabytes:,.0f} MB of "
         f"snapshots; load {began} at the start. A deploy without data takes {empty:.1f} s.\n\n{report(ours, megabytes)}"
     )
     print(text)
