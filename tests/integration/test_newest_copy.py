@@ -140,7 +140,7 @@ class TestCluster:
         ]
         assert made.servers() == []
 
-        assert (done := cluster.run("deploy")).proved, done
+        assert (done := cluster.type(on_page("Damaged files", "deploy"))).proved, done
         assert cluster.values() == NEW
         assert whole in cluster.shards()
         assert all(any(data_of(made, port).glob("aside/*/appendonlydir/*.aof")) for port in (older, damaged))
