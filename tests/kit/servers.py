@@ -35,7 +35,14 @@ def bundled_binary() -> Path:
     Raises:
         ApplyError: there is no bundle for this machine.
     """
-    return install_engine(default_bundle(), ENGINES)
+    facts = facts_of(default_bundle())
+    server = ENGINES / _folder_of(facts) / facts.server
+    # Installing again would write there, which the user of `scripts/as-nobody` may not.
+    return server if server.exists() else install_engine(default_bundle(), ENGINES)
+
+
+def _folder_of(facts) -> str:
+    return f"{facts.name}-{facts.version}-{facts.content[:8]}"
 
 
 def install_engine(archive: Path, prefix: Path) -> Path:
@@ -45,7 +52,7 @@ def install_engine(archive: Path, prefix: Path) -> Path:
         The path of the server below `prefix`.
     """
     facts = facts_of(archive)
-    target = prefix / f"{facts.name}-{facts.version}-{facts.content[:8]}"
+    target = prefix / _folder_of(facts)
     words = map(str, (archive, facts.sha256, target, prefix / "current"))
     done = subprocess.run(["sh", "-s", *words], input=facts.install_script, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stderr
