@@ -11,9 +11,12 @@ from pathlib import Path
 import pytest
 import redis
 from redis.crc import key_slot
+from tests.kit.cluster_client import ClusterClient
 from tests.kit.clusters import Lab, assert_kept, assert_proved, fill, lab, nodes_of
 from tests.kit.releases import releases
+from tests.kit.slot_moves import formed
 from tests.kit.transports import Watching
+from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError, PlanError
 
@@ -70,6 +73,25 @@ def leave_open(made: Lab) -> None:
 
 MARKS = [pair for pair in product([True, False], repeat=2) if any(pair)]
 PLACES = ["nowhere", "source", "both", "target"]
+
+
+@pytest.mark.long
+@releases("redis-7.0")
+def test_redis_py_needs_help_to_follow_an_ask_to_a_new_primary(tmp_path: Path, binary: Path) -> None:
+    """When it no longer does, delete `ClusterClient` and the warning in docs/growing.md."""
+    with formed(tmp_path, 7, binary=binary) as made:
+        source, spare = made[SOURCE], made[6]
+        spare.execute_command("CLUSTER", "MEET", "127.0.0.1", made.ports[SOURCE])
+        wait_for(lambda: spare.cluster("info")["cluster_state"] == "ok", "the spare to know all slots")
+        spare_id = spare.execute_command("CLUSTER MYID")
+        wait_for(lambda: spare_id in str(source.execute_command("CLUSTER", "NODES")), "the source to know the spare")
+        spare.execute_command("CLUSTER", "SETSLOT", SLOT, "IMPORTING", source.execute_command("CLUSTER MYID"))
+        source.execute_command("CLUSTER", "SETSLOT", SLOT, "MIGRATING", spare_id)
+        with redis.RedisCluster("127.0.0.1", made.ports[0]) as client, pytest.raises(AttributeError):
+            client.set("{3}a", 1)
+        with ClusterClient("127.0.0.1", made.ports[0]) as client:
+            client.set("{3}b", 1)
+        assert (slot_keys(made, SOURCE, SLOT), slot_keys(made, 6, SLOT)) == ([], ["{3}b"])
 
 
 def test_slots_left_open_in_every_way_are_closed_and_no_key_is_lost(tmp_path: Path) -> None:

@@ -17,6 +17,7 @@ from redis.backoff import NoBackoff
 from redis.exceptions import RedisClusterException
 from redis.retry import Retry
 from tests.kit.certificates import Authority
+from tests.kit.cluster_client import ClusterClient
 from tests.kit.environments import CANARY, SHARDWRIGHT
 from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
@@ -121,8 +122,11 @@ def no_write_lost(outside: Outside, connect) -> Iterator[None]:
         with connect() as client:
             while not over.wait(0.05):
                 key = f"{prefix}-{len(confirmed)}"
-                with suppress(*FAILURES):
+                try:
                     client.set(key, key)
+                except FAILURES as error:
+                    print(f"SET {key}: {error!r}")  # pytest shows it if writes do not resume
+                else:
                     confirmed[key] = key
 
     def read() -> dict[str, str]:
@@ -143,7 +147,7 @@ def no_write_lost(outside: Outside, connect) -> Iterator[None]:
 
 def cluster_client(outside: Outside, **options):
     host, port = seed(outside)
-    return lambda: redis.RedisCluster(host, port, **LOGIN, **options)
+    return lambda: ClusterClient(host, port, **LOGIN, **options)
 
 
 def listed(outside: Outside, connect) -> set[str]:
