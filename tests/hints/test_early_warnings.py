@@ -14,6 +14,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.kit.hints import DEPLOY, VERIFY, Project, advised
+from tests.kit.lab.cgroups import anonymous_memory, limit_memory
 from tests.kit.oom_killer import limited
 from tests.kit.ports import block
 
@@ -121,8 +122,7 @@ def test_a_cgroup_without_room_for_a_fork(deployed: Project, primary: redis.Redi
             need = primary.info("memory")["used_memory"] // 4
 
             def leave(free: int) -> None:
-                used = re.search(r"(?m)^rss (\d+)", (group / "memory.stat").read_text())
-                (group / "memory.limit_in_bytes").write_text(str(int(used[1]) + free))
+                limit_memory(group, anonymous_memory(group) + free)
 
             primary.memory_purge()
             leave(need + 3 * MIB)

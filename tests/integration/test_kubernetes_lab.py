@@ -109,5 +109,5 @@ def traces(home: Path, prefix: str) -> dict[str, list[str]]:
         "processes": processes,
         "links": [path.name for path in Path("/sys/class/net").glob(f"{prefix}*")],
         "namespaces": [path.name for path in Path("/run/netns").glob(f"{prefix}-*")],
-        "cgroups": [str(path) for path in Path("/sys/fs/cgroup").glob(f"*/{prefix}-*")],
+        "cgroups": [str(path) for top in ("", "*/") for path in Path("/sys/fs/cgroup").glob(f"{top}{prefix}-*")],
     }

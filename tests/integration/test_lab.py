@@ -13,8 +13,10 @@ from pathlib import Path
 
 import pytest
 from tests.kit.lab import Lab, LabError, LabHost
+from tests.kit.lab.cgroups import CGROUPS
 from tests.kit.lab.common import cache_dir
 from tests.kit.lab.sources import debian_archive
+from tests.kit.waiting import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 REACH = "import socket,sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), timeout=1)"
@@ -218,6 +220,19 @@ def test_up_leaves_running_hosts_alone(lab: Lab, three: list[LabHost]) -> None:
 
 @pytest.mark.long
 @pytest.mark.lab
+def test_a_host_keeps_its_limit_on_memory_when_it_reboots(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHARDWRIGHT_LAB_MEM", "128M")
+    (host,) = lab.fresh(1)
+    leader = host.machine.leader()
+    host.exec("systemctl reboot", check=False)
+    wait_for(lambda: host.machine.leader() not in (None, leader), "the next boot", 120)
+    wait_for(lambda: host.ssh("true", check=False).returncode == 0, "sshd", 120)
+    take = "dd if=/dev/zero of=/dev/null count=1 bs={}; echo $?"
+    assert [int(host.ssh(take.format(size)).stdout) for size in ("16M", "256M")] == [0, 128 + signal.SIGKILL]
+
+
+@pytest.mark.long
+@pytest.mark.lab
 def test_down_leaves_nothing_behind(lab: Lab, three: list[LabHost], request: pytest.FixtureRequest) -> None:
     kept = lab.home.with_name(f"{lab.name}-kept")  # or the lab of another test takes this network at once
     kept.mkdir(exist_ok=True)
@@ -235,7 +250,7 @@ def test_down_leaves_nothing_behind(lab: Lab, three: list[LabHost], request: pyt
     assert str(lab.home) not in Path("/proc/mounts").read_text()
     commands = subprocess.run(["ps", "-ewwo", "args"], capture_output=True, check=True).stdout
     assert f"--machine={name}-".encode() not in commands
-    assert not list(Path("/sys/fs/cgroup").glob(f"*/shardwright-lab/{name}-*"))
+    assert not [group for top in ("", "*/") for group in CGROUPS.glob(f"{top}shardwright-lab/{name}-*")]
     assert not lab.home.exists()
     assert list(cache_dir().glob("root-bookworm-*"))
 

@@ -1,19 +1,18 @@
-"""Lets the kernel's OOM killer end a server. It needs root, and the first version of control groups."""
+"""Lets the kernel's OOM killer end a server. It needs root, and control groups of either version."""
 
 from __future__ import annotations
 
 import os
 import re
+import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.lab import LabHost
+from tests.kit.lab import LabHost, cgroups
 from tests.kit.waiting import wait_for
-
-MEMORY = Path("/sys/fs/cgroup/memory")
 
 
 def kill_for_memory(pid: int, server: redis.Redis, key: str) -> None:
@@ -27,27 +26,24 @@ def kill_for_memory(pid: int, server: redis.Redis, key: str) -> None:
     with limited(pid, 16 << 20) as group:
         with pytest.raises(redis.ConnectionError):
             server.set(key, "x" * (64 << 20))
-        counts = dict(line.split() for line in (group / "memory.oom_control").read_text().splitlines())
-        assert int(counts["oom_kill"]) > 0, "the server has ended for another reason"
+        assert cgroups.oom_kills(group) > 0, "the server has ended for another reason"
 
 
 @contextmanager
 def limited(pid: int, more: int) -> Iterator[Path]:
     """Put a process into a cgroup in which it may take `more` bytes. It must end before the context does."""
-    group = MEMORY / f"shardwright-test-{pid}"
-    try:
-        group.mkdir()
-    except OSError as error:
-        pytest.skip(f"no group of processes with a limit can be made here: {error}")
+    group = cgroups.memory_root() / f"shardwright-test-{uuid.uuid4().hex}"
     processes = group / "cgroup.procs"
-    try:
-        (group / "memory.limit_in_bytes").write_text(str(more))
-        (group / "memory.swappiness").write_text("0")
+    with ExitStack() as stack:
+        try:
+            group.mkdir()
+            stack.callback(group.rmdir)
+            cgroups.limit_memory(group, more)
+        except OSError as error:
+            pytest.skip(f"no group of processes with a limit can be made here: {error}")
         processes.write_text(str(pid))
+        stack.callback(wait_for, lambda: not processes.read_text())
         yield group
-    finally:
-        wait_for(lambda: not processes.read_text())
-        group.rmdir()
 
 
 def pid_of(host: LabHost, server: redis.Redis) -> int:

@@ -14,10 +14,10 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from tests.kit.kubernetes.network import CONTROL_PLANE, ClusterNetwork
+from tests.kit.lab.cgroups import CGROUPS, give_controllers, is_version_2
 from tests.kit.lab.common import LabError, run, wait_for
 
 FILES = Path(__file__).with_name("files")
-CGROUPS = Path("/sys/fs/cgroup")
 START_LIMIT = 60.0
 
 
@@ -122,11 +122,15 @@ class Node:
 
     def make_cgroups(self) -> None:
         """Create a cgroup for the kubelet in each hierarchy. It may use all CPUs."""
+        if is_version_2():
+            (CGROUPS / self.cgroup).mkdir(exist_ok=True)
+            give_controllers(CGROUPS / self.cgroup, *(CGROUPS / "cgroup.controllers").read_text().split())
+            return
         for hierarchy in _hierarchies():
             own = hierarchy / self.cgroup
             own.mkdir(exist_ok=True)
             for name in ("cpuset.cpus", "cpuset.mems"):
-                if hierarchy != CGROUPS and (hierarchy / name).exists():
+                if (hierarchy / name).exists():
                     (own / name).write_text((hierarchy / name).read_text())
 
     def remove_cgroups(self) -> None:
@@ -145,9 +149,7 @@ def _removed(cgroup: Path) -> bool:
 
 
 def _hierarchies() -> list[Path]:
-    """The mount points of cgroups: one with version 2, one for each controller with version 1."""
-    if (CGROUPS / "cgroup.controllers").exists():
-        return [CGROUPS]
+    """The mount points of cgroups of version 1."""
     return [path for path in CGROUPS.iterdir() if path.is_dir() and not path.is_symlink() and path.name != "unified"]
 
 

@@ -19,10 +19,10 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+from tests.kit.lab.cgroups import CGROUPS, is_version_2, limit_memory, memory_root
 from tests.kit.lab.common import LabError, run, wait_for
 from tests.kit.lab.network import Network
 
-CGROUPS = Path("/sys/fs/cgroup")
 MEMORY_VARIABLE = "SHARDWRIGHT_LAB_MEM"
 BOOT_LIMIT = 90.0
 
@@ -164,14 +164,14 @@ class Machine:
         self.mount()
         self.network.plug(self.number)
         (self.home / "pid").unlink(missing_ok=True)
-        joins = [f"echo $$ > {group}/cgroup.procs" for group in self._make_cgroups()]
+        joins = [_join(group) for group in self._make_cgroups()]
         once = " && ".join([*joins, f"exec {' '.join(self._nspawn())}"])
         # When the host reboots itself, systemd-nspawn exits with 133, and its caller must start it again. The file gets
         # its name only when it has the process ID: an empty file would look like a host that has ended.
         pid = self.home / "pid"
         loop = f"echo $$ > {pid}.new; mv {pid}.new {pid}; while :; do sh -c '{once}'; [ $? -eq 133 ] || exit; done"
         env = {**os.environ, "SYSTEMD_NSPAWN_API_VFS_WRITABLE": "network", "SYSTEMD_NSPAWN_LOCK": "0"}
-        if not (CGROUPS / "cgroup.controllers").exists():
+        if not is_version_2():
             env["SYSTEMD_NSPAWN_UNIFIED_HIERARCHY"] = "0"
         with (self.home / "console.log").open("ab") as log:
             subprocess.run(
@@ -323,7 +323,7 @@ class Machine:
         Not for cpuset: a new group there has no CPUs and rejects processes.
         """
         own = Path("shardwright-lab") / self.unique
-        if (CGROUPS / "cgroup.controllers").exists():
+        if is_version_2():
             return [CGROUPS / own]
         real = {tree.resolve() for tree in CGROUPS.iterdir() if (tree / "cgroup.procs").exists()}
         return sorted(tree / own for tree in real if tree.name != "cpuset")
@@ -332,10 +332,17 @@ class Machine:
         groups = self._cgroups()
         for group in groups:
             wait_for(lambda group=group: _made(group), 5, f"the cgroup {group}")  # type: ignore[misc]
-            limit = group / "memory.limit_in_bytes"
-            if os.environ.get(MEMORY_VARIABLE) and limit.exists():
-                limit.write_text(os.environ[MEMORY_VARIABLE])
+            if os.environ.get(MEMORY_VARIABLE) and group.is_relative_to(memory_root()):
+                limit_memory(group, os.environ[MEMORY_VARIABLE])
         return groups
+
+
+def _join(group: Path) -> str:
+    """The command with which a shell enters a host's cgroup."""
+    # In version 2, a group that hands controllers down takes no process. The group of an earlier boot does that.
+    if is_version_2():
+        return f"mkdir {group}/boot-$$ && echo $$ > {group}/boot-$$/cgroup.procs"
+    return f"echo $$ > {group}/cgroup.procs"
 
 
 def _made(group: Path) -> bool:
