@@ -8,7 +8,7 @@ from zlib import crc32
 
 import pytest
 from tests.kit.environments import ROOT
-from tests.kit.kubernetes import KubernetesCluster, Unavailable, cluster_for_tests
+from tests.kit.kubernetes import KubernetesCluster, cluster_for_tests
 from tests.kit.lab import Lab
 from tests.kit.tool_image import import_tool
 
@@ -28,11 +28,8 @@ def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
 @pytest.fixture(scope="session")
 def kubernetes() -> Iterator[KubernetesCluster]:
     """The cluster; tests that use it carry the marker `kubernetes` and keep to namespaces of their own."""
-    try:
-        with cluster_for_tests() as cluster:
-            yield cluster
-    except Unavailable as reason:
-        pytest.skip(str(reason))
+    with cluster_for_tests() as cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="session")

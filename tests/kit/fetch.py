@@ -14,7 +14,7 @@ from functools import partial
 import pytest
 from tests.kit import clients, modules, official_images, releases
 from tests.kit.grafana_schema import grafana_schema
-from tests.kit.lab import Lab, LabError, guest, root, rpms
+from tests.kit.lab import Lab, LabError, Unavailable, guest, root, rpms
 from tests.kit.lab.added_layers import STAND_IN, STAND_IN_DNF5
 
 
@@ -27,12 +27,14 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
     yield "Grafana's schema", grafana_schema
     if long:
         yield "RediSearch", modules.redisearch
-    if Lab.available() is not None:
+    if reason := Lab.available():
+        yield "test hosts", partial(pytest.skip, reason)
         return
     for suite in ("bookworm", STAND_IN, *[STAND_IN_DNF5] * long):
         yield f"hosts with {suite}", partial(root.ensure_layers, suite)
     yield "tools for RPMs", rpms.install_rpm_tools
-    yield "tools for NFS", guest.install_guest_tools
+    yield "User-Mode Linux", guest.install_guest_tools
+    yield "an NFS server", guest.install_nfs_server
     if long:
         yield "busybox with musl", official_images.musl_busybox
 
@@ -44,8 +46,8 @@ def main(long: bool) -> int:
         began = time.monotonic()
         try:
             get()
-        except pytest.skip.Exception as skipped:
-            print(f"{name}: not available: {skipped.msg}", flush=True)
+        except (pytest.skip.Exception, Unavailable) as reason:
+            print(f"{name}: not available: {reason}", flush=True)
         except LabError as error:
             print(f"{name}: FAILED: {error}", flush=True)
             failed = True

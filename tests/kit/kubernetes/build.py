@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.kit.kubernetes.images import write_system_images
-from tests.kit.lab.common import LabError, cache_dir, locked, run
+from tests.kit.lab.common import LabError, Unavailable, cache_dir, locked, run
 from tests.kit.lab.root import ISOLATED
 
 MODULES = Path(__file__).with_name("modules")
@@ -28,10 +28,6 @@ BUILD_LIMIT = 3600.0
 _CONTAINERD = "github.com/containerd/containerd/v2/cmd"
 _PLUGINS = "github.com/containernetworking/plugins/plugins"
 _CNI = ("main/bridge", "main/loopback", "ipam/host-local", "meta/portmap")
-
-
-class Unavailable(LabError):
-    """A lab can't run on this machine. The message is the reason, for skipping a test."""
 
 
 @dataclass(frozen=True)
@@ -96,10 +92,10 @@ def ensure_build(say: Callable[[str], None] = lambda text: None) -> Path:
 
 
 def _build(final: Path, say: Callable[[str], None]) -> None:
+    go = _go()
     work = final.with_name("building")
     shutil.rmtree(work, ignore_errors=True)
     shutil.copytree(MODULES, work / "src")
-    go = _go()
     for program in PROGRAMS:
         say(f"building {program.module}")
         _compile(go, program, work)

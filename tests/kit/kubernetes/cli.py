@@ -8,9 +8,8 @@ import sys
 import time
 from pathlib import Path
 
-from tests.kit.kubernetes.build import Unavailable
 from tests.kit.kubernetes.lab import DEFAULT_LAB, KubernetesLab
-from tests.kit.lab.common import LabError
+from tests.kit.lab.common import LabError, Unavailable
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -28,7 +27,8 @@ def main(argv: list[str] | None = None) -> int:
             raise Unavailable(reason)
         return _do(options, lab)
     except Unavailable as error:
-        print(f"kubernetes: not possible here: {error}", file=sys.stderr)
+        # In one line: scripts/test takes the last one as the reason.
+        print("kubernetes: not possible here:", *str(error).split(), file=sys.stderr)
         return 3
     except LabError as error:
         print(f"kubernetes: ERROR: {error}", file=sys.stderr)

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.kit.kubernetes.build import Unavailable, build_directory
+from tests.kit.kubernetes.build import build_directory
 from tests.kit.kubernetes.lab import KubernetesLab
-from tests.kit.lab.common import cache_dir
+from tests.kit.lab.common import Unavailable, cache_dir
 
 VARIABLE = "SHARDWRIGHT_TEST_KUBECONFIG"
 

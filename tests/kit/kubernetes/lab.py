@@ -7,7 +7,6 @@ same time.
 from __future__ import annotations
 
 import json
-import os
 import shutil
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -17,7 +16,9 @@ from tests.kit.kubernetes import control_plane, worker
 from tests.kit.kubernetes.build import build_directory, ensure_build
 from tests.kit.kubernetes.network import CONTROL_PLANE, network_of
 from tests.kit.kubernetes.node import Node, filled
-from tests.kit.lab.common import LabError, cache_dir, install_missing, locked, missing_tools, run
+from tests.kit.lab import fence
+from tests.kit.lab.common import LabError, cache_dir, install_missing, locked, run
+from tests.kit.lab.probes import unmet_need
 
 TOOLS = {"runc": "runc", "iptables": "iptables", "ip": "iproute2", "openssl": "openssl"}
 DEFAULT_LAB = "lab"
@@ -33,18 +34,13 @@ class KubernetesLab:
         self.kubeconfig = self.home / "kubeconfig"
         self._lock = cache_dir() / "kubernetes" / "labs.lock"
         self.say = say
+        fence.mark_clients()
 
     @staticmethod
     def available() -> str | None:
         """None if a lab can run here; otherwise the reason, for skipping a test."""
-        if os.geteuid() != 0:
-            return "a Kubernetes lab needs root (network namespaces, mounts, cgroups)"
-        missing = missing_tools(TOOLS)
-        if missing and not shutil.which("apt-get"):
-            return f"a Kubernetes lab needs {', '.join(missing)}, and there is no apt-get to install them"
-        if run("unshare", "--mount", "--net", "--pid", "--fork", "true", check=False).returncode:
-            return "a Kubernetes lab may not make namespaces here"
-        return None
+        need = unmet_need(TOOLS)
+        return f"a Kubernetes lab needs {need}" if need else None
 
     # --- life ----------------------------------------------------------------------------------
 
@@ -74,9 +70,10 @@ class KubernetesLab:
             (self.home / "lab.json").write_text(json.dumps({"build": str(build), "nodes": nodes}))
 
     def prepare(self) -> Path:
-        """Install the tools that are missing, and build Kubernetes if needed. Returns the build directory."""
+        """Build Kubernetes if needed, and install the tools that are missing. Returns the build directory."""
+        build = ensure_build(self.say)  # first: without Go, nothing is installed
         install_missing(TOOLS, self.say)
-        return ensure_build(self.say)
+        return build
 
     def _start(self, control: Node, workers: list[Node]) -> None:
         """Start everything. The nodes import their images while the API server starts."""
@@ -111,6 +108,7 @@ class KubernetesLab:
         if not (self.home / "network.json").exists():
             return
         network = network_of(self.home)
+        fence.put_up(network.subnet)
         numbers = network.present()
         nodes = [Node(self.home, build_directory(), network, number) for number in numbers]
         for node in nodes:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.kit.lab.common import LabError, run
+from tests.kit.lab.fence import routed_networks
 
 FIRST, LABS = 160, 32
 CONTROL_PLANE = 0
@@ -28,6 +29,11 @@ class ClusterNetwork:
     def prefix(self) -> str:
         """The first two numbers of all addresses."""
         return f"10.{FIRST + self.index}"
+
+    @property
+    def subnet(self) -> str:
+        """The range of all addresses."""
+        return f"{self.prefix}.0.0/16"
 
     @property
     def pods(self) -> str:
@@ -76,6 +82,8 @@ class ClusterNetwork:
         run("ip", "address", "add", f"{self.prefix}.0.1/24", "dev", self.bridge)
         # Without an address of its own, a bridge takes the lowest of its ports. That may change when a guest joins.
         run("ip", "link", "set", self.bridge, "address", self.hardware_address(0), "up")
+        # Or an address without a route, such as that of a load balancer that is gone, would follow the default route.
+        run("ip", "route", "add", self.subnet, "dev", self.bridge)
         for number in range(nodes + 1):
             self._plug(number, nodes)
         for number in range(1, nodes + 1):
@@ -131,11 +139,10 @@ def network_of(home: Path) -> ClusterNetwork:
     if record.exists():
         return ClusterNetwork(int(json.loads(record.read_text())["index"]))
     taken = {json.loads(file.read_text())["index"] for file in home.parent.glob("*/network.json")}
-    routes = json.loads(run("ip", "-json", "-4", "route", "show", "table", "all").stdout)
-    used = [ipaddress.IPv4Network(r["dst"], strict=False) for r in routes if r.get("dst", "default") != "default"]
+    used = routed_networks()
     for index in range(LABS):
         network = ClusterNetwork(index)
-        own = ipaddress.IPv4Network(f"{network.prefix}.0.0/16")
+        own = ipaddress.IPv4Network(network.subnet)
         if index not in taken and not any(own.overlaps(other) for other in used):
             home.mkdir(parents=True, exist_ok=True)
             draft = record.with_suffix(".draft")

@@ -3,8 +3,8 @@
 Standard library only, so that it works from a clean checkout before anything is installed.
 """
 
-from tests.kit.lab.common import LabError
+from tests.kit.lab.common import LabError, Unavailable
 from tests.kit.lab.faults import Faults
 from tests.kit.lab.lab import Lab, LabHost
 
-__all__ = ["Faults", "Lab", "LabError", "LabHost"]
+__all__ = ["Faults", "Lab", "LabError", "LabHost", "Unavailable"]

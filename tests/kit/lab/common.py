@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from unittest import SkipTest
 
 CACHE_VARIABLE = "SHARDWRIGHT_LAB_CACHE"
 DEFAULT_CACHE = "/var/cache/shardwright-lab"
@@ -28,6 +29,10 @@ TOOLS = {
 
 class LabError(RuntimeError):
     """The lab could not do something. The message says what happened."""
+
+
+class Unavailable(LabError, SkipTest):
+    """This machine can't do something. pytest skips the test that raises it, with the message as the reason."""
 
 
 DEFAULT_LAB = "lab"
@@ -113,10 +118,19 @@ def apt_get(*words: str, check: bool = True, cwd: Path = Path("/")) -> subproces
 
 
 def apt_install(*packages: str) -> None:
-    """Install Debian packages on this machine. Updates the package lists if they are missing or too old for that."""
+    """Install Debian packages on this machine. Updates the package lists if they are missing or too old for that.
+
+    Raises:
+        Unavailable: this user can't install packages, or the distribution lacks one. Then none is installed.
+        LabError: the installation failed.
+    """
+    if os.geteuid() != 0 or missing_tools(["apt-get"]):
+        raise Unavailable(f"{', '.join(packages)} can't be installed without root and apt-get")
     install = ("install", "--no-install-recommends", *packages)
     if apt_get(*install, check=False).returncode:
         apt_get("update")
+        if unknown := [name for name in packages if not run("apt-cache", "madison", name).stdout.strip()]:
+            raise Unavailable(f"the apt sources of this machine have no package {', '.join(unknown)}")
         apt_get(*install)
 
 

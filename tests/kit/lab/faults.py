@@ -11,6 +11,7 @@ import subprocess
 from typing import TYPE_CHECKING
 
 from tests.kit.lab.common import LabError, run
+from tests.kit.lab.probes import require_loop_device
 
 if TYPE_CHECKING:
     from tests.kit.lab.lab import Lab, LabHost
@@ -123,7 +124,11 @@ class Faults:
         """Mount an ext4 disk of `size` MiB on a directory of the host, without space reserved for root.
 
         The content of the directory is copied to the disk. The disk survives a reboot, but not a reset.
+
+        Raises:
+            Unavailable: this machine has no loop device.
         """
+        require_loop_device()
         machine = self._machine(host)
         record = machine.record()
         if path in record.disks:

@@ -12,20 +12,20 @@ import os
 import shutil
 import signal
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from pathlib import Path
 from typing import Protocol
 
-from tests.kit.lab.common import LabError, install_missing, run, wait_for
+from tests.kit.lab.common import LabError, Unavailable, install_missing, run, wait_for
 from tests.kit.lab.lab import LabHost
+from tests.kit.lab.root import ISOLATED
 
-TOOLS = {
-    "linux.uml": "user-mode-linux",
-    "modprobe": "kmod",
-    "mount.nfs": "nfs-common",
-    "ganesha.nfsd": "nfs-ganesha-vfs",
-}
+TOOLS = {"linux.uml": "user-mode-linux", "modprobe": "kmod", "mount.nfs": "nfs-common"}
+WRONG_PROCESSOR = "ptrace set fp regs failed"
+"""The last words of Debian 12's User-Mode Linux on a Xeon with AMX, before it runs any program."""
 INIT = """\
 #!/bin/sh
 # Process 1 of the guest. Its writes go to a layer in memory, over the files of the machine.
@@ -92,8 +92,33 @@ class Network(Protocol):
 
 
 def install_guest_tools() -> None:
-    """Install the kernel, the NFS client and the NFS server, if they are missing."""
+    """Install the kernel and the NFS client, if they are missing.
+
+    Raises:
+        Unavailable: no guest can run here. Ubuntu, for example, has no package with the kernel.
+    """
+    if not Path("/dev/net/tun").exists():
+        raise Unavailable("a guest with its own kernel needs /dev/net/tun")
     install_missing(TOOLS)
+    if WRONG_PROCESSOR in _trial_boot():
+        raise Unavailable(f"this User-Mode Linux does not run on this processor: {WRONG_PROCESSOR}")
+
+
+@cache
+def _trial_boot() -> str:
+    """The console of a guest whose first program ends at once."""
+    words = (
+        "mem=64M root=/dev/root rootfstype=hostfs rootflags=/ ro init=/bin/true con=null con0=null,fd:1 console=tty0"
+    )
+    # The kernel then panics, and signals its whole process group.
+    kernel = ("timeout", "--signal=KILL", "30", "setsid", "prlimit", "--core=0", "linux.uml", *words.split())
+    with tempfile.TemporaryDirectory() as home:
+        return run(*ISOLATED, *kernel, check=False, env={**os.environ, "HOME": home, "TMPDIR": "/dev/shm"}).stdout
+
+
+def install_nfs_server() -> None:
+    """Install NFS-Ganesha, if it is missing."""
+    install_missing({"ganesha.nfsd": "nfs-ganesha-vfs"})
 
 
 @contextmanager
@@ -221,7 +246,7 @@ class NfsServer:
         self._server: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> NfsServer:
-        install_guest_tools()
+        install_nfs_server()
         self.directory.mkdir(parents=True)
         self.start()
         return self

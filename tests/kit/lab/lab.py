@@ -16,10 +16,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.kit.lab.common import DEFAULT_LAB, LabError, cache_dir, locked, missing_tools, run, wait_for
+from tests.kit.lab import fence
+from tests.kit.lab.common import DEFAULT_LAB, TOOLS, LabError, cache_dir, locked, run, wait_for
 from tests.kit.lab.faults import Faults
 from tests.kit.lab.machine import Machine
 from tests.kit.lab.network import Network, network_of
+from tests.kit.lab.probes import unmet_need
 from tests.kit.lab.root import ensure_layers, ssh_key
 
 NAME_VARIABLE = "SHARDWRIGHT_LAB"
@@ -86,24 +88,13 @@ class Lab:
         self._lock = cache_dir() / "labs" / f"{self.name}.lock"
         self._say = say
         self.faults = Faults(self)
+        fence.mark_clients()
 
     @staticmethod
     def available() -> str | None:
         """None if the lab can run here; otherwise the reason, for skipping a test."""
-        if os.geteuid() != 0:
-            return "the test lab needs root (network namespaces, overlay mounts)"
-        if missing_tools() and not shutil.which("apt-get"):
-            return f"the test lab needs {', '.join(missing_tools())}, and there is no apt-get to install them"
-        if run("unshare", "--mount", "--net", "--pid", "--fork", "true", check=False).returncode:
-            return "the test lab may not make namespaces here"
-        if "overlay" not in Path("/proc/filesystems").read_text():
-            run("modprobe", "overlay", check=False)
-            if "overlay" not in Path("/proc/filesystems").read_text():
-                return "the test lab needs overlayfs, which this kernel lacks"
-        cache_dir().mkdir(parents=True, exist_ok=True)
-        if run("stat", "-f", "-c", "%T", cache_dir()).stdout.strip() == "overlayfs":
-            return f"{cache_dir()} lies on overlayfs; set SHARDWRIGHT_LAB_CACHE to a directory that does not"
-        return None
+        need = unmet_need(TOOLS)
+        return f"the test lab needs {need}" if need else None
 
     # --- hosts ---------------------------------------------------------------------------------
 
@@ -180,6 +171,7 @@ class Lab:
         with self._changing():
             if not (self.home / "network.json").exists():
                 return
+            fence.put_up(self._network().subnet)
             self._each(self._numbers(), lambda number: self._machine(number).discard())
             self._network().down()
             shutil.rmtree(self.home)

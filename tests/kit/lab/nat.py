@@ -8,18 +8,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from tests.kit.lab import fence
 from tests.kit.lab.common import run
 
 if TYPE_CHECKING:
     from tests.kit.lab.lab import LabHost
 
-PRIVATE, GATEWAY = "192.168.77.2", "192.168.77.1"
+SUBNET, PRIVATE, GATEWAY = "10.213.77.0/24", "10.213.77.2", "10.213.77.1"
 
 
 class Router:
     """Translates all ports of the host's lab address to `PRIVATE`. The host itself can't reach that address yet."""
 
     def __init__(self, host: LabHost) -> None:
+        fence.put_up(SUBNET)  # this machine never has a route to it
         network, number = host.machine.network, host.machine.number
         self._inside = network.namespace(number)
         self._space = f"{self._inside}-nat"  # the lab removes it with those of the hosts

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.kit.lab.common import DEFAULT_LAB, LabError, cache_dir, locked, run
+from tests.kit.lab.fence import routed_networks
 
 SUBNETS = 64
 FIRST_HOST = 10
@@ -142,8 +143,7 @@ def network_of(lab: Path) -> Network:
         for other in lab.parent.iterdir() if lab.parent.exists() else ():
             with suppress(FileNotFoundError, NotADirectoryError):  # no lab, or one that goes down just now
                 taken.add(json.loads((other / "network.json").read_text())["index"])
-        routes = json.loads(run("ip", "-json", "-4", "route", "show", "table", "all").stdout)
-        used = [_route(route["dst"]) for route in routes if route.get("dst", "default") != "default"]
+        used = routed_networks()
         # The first network is reserved for the default lab, because inventories/lab has its addresses.
         for index in range(SUBNETS) if lab.name == DEFAULT_LAB else range(1, SUBNETS):
             network = Network(index)
@@ -157,7 +157,3 @@ def network_of(lab: Path) -> Network:
                 draft.replace(record)
                 return network
     raise LabError("no free 10.213.x.0/24 for the lab: every one is routed or used by another lab")
-
-
-def _route(destination: str) -> ipaddress.IPv4Network:
-    return ipaddress.IPv4Network(destination, strict=False)
