@@ -61,6 +61,7 @@ volumes: [{name: more, secret: {secretName: more}}]
 volumeMounts: [{name: more, mountPath: /more}]
 """
 WITHOUT_PODS = """
+from dataclasses import make_dataclass
 from types import SimpleNamespace
 from shardwright.app.reconcile import reconciler
 from shardwright.model.consent import missing_consent
@@ -69,8 +70,9 @@ from shardwright.model.plan import Hazard
 def deploy(environment, allowed, progress, **_):
     if refusal := missing_consent((Hazard("moves-most-slots", "cache", "most slots move"),), allowed, "the deploy"):
         raise refusal
-    shards = [SimpleNamespace(replicas=[None])] * 4
-    report = SimpleNamespace(findings=(), shards=shards, sentinels=None, slots_served=16384)
+    shards = [SimpleNamespace(primary=None, replicas=[None])] * 4
+    fields = dict(findings=(), shards=shards, sentinels=None, slots_served=16384)
+    report = make_dataclass("Report", fields)(**fields)
     return reconciler.Deployed(report, (), frozenset(f"pvc-{n}" for n in range(8)), frozenset())
 
 reconciler.deploy_unattended = deploy

@@ -31,7 +31,7 @@ IMPORTED = {f"imported:{number}": f"{number:04}" * 25 for number in range(2000)}
 """The keys of the file whose import was interrupted."""
 PATCH = "systemctl mask reboot.target"
 """The command of the interrupted reboot. It succeeds, and then the host refuses to go down."""
-SINGLES = {"importing": 6, "taken": 7, "tally": 8}
+SINGLES = {"importing": 6, "taken": 7, "tally": 8, "rebuilt": 9}
 """Environments with one server, and how far its port is from the project's first."""
 
 MAIN = """
@@ -109,6 +109,7 @@ WRONG_DATA = {
     "into": "restore from_backup=backups into=nonsense",
     "keep": "prune keep=many",
     "keep_copies": "backup to=more keep_copies=many",
+    "keys": "restore from_backup=backups into=new keys=key:*",
     "lift_fence": "import_data sources=missing.rdb lift_fence=yes",
     "partial": "backup to=more partial=perhaps",
     "plan": "cluster plan=missing",
@@ -277,6 +278,9 @@ class Project:
         for command in commands:
             words = {
                 "backup list": ["backups"],
+                "backup check": [path.parent for path in self.directory.glob("backups/*/manifest.json")],
+                "bundle verify": ["bundle.tar.gz"],
+                "ledger verify": [],
                 "backup drill": [self.name, "--from", "backups"],
                 "plan": [self.name, "--out", "plan.json"],
             }.get(command, [self.name])
@@ -315,10 +319,10 @@ class Project:
         variables = {name for host in listing.pop("_meta")["hostvars"].values() for name in host}
         return sorted([*(f"group {name}" for name in listing), *(f"variable {name}" for name in variables)])
 
-    def render_chart(self, helm, out):
-        """Let Helm render the chart for `helm/values.yaml` into the folder `out`. Returns the objects."""
+    def render_chart(self, helm, out, values="helm/values.yaml"):
+        """Let Helm render the chart for these values into the folder `out`. Returns the objects."""
         chart = self.shardwright("chart").stdout.strip()
-        text = self.run(helm, "template", "cache", chart, "--namespace=redis", "--values=helm/values.yaml").stdout
+        text = self.run(helm, "template", "cache", chart, "--namespace=redis", f"--values={values}").stdout
         (self.directory / out).mkdir()
         (self.directory / out / "objects.yaml").write_text(text)
         return objects(self.directory / out)

@@ -20,7 +20,7 @@ import tomllib
 from pathlib import Path
 
 import yaml
-from tests.released import examples
+from tests.released import examples, marks
 from tests.released.project import BIN, COLLECTION, HERE, KEYS, PLACE, Project, helm_values
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
@@ -29,6 +29,7 @@ RELEASES = {
     "0.1.0": "bb5b5082562b949aa9fc028f3f6926f01198d907",
     "0.2.0": "526399835cfaea53d3187dc819167c68c1c8e87b",
     "0.3.0": "32e7ae387960752d88c3a5e5a87d83532df0d790",
+    "0.4.0": "15d84c56e20b99ce8c748154c1190041f9405601",
 }
 EARLY = ("0.1.0", "0.2.0")
 CODE = Path("/srv/release")
@@ -214,6 +215,8 @@ def record(version, host_files):
     if version not in EARLY:
         examples.write_all(project)
         shutil.copytree(host_files, project.directory / "host")
+    if version not in (*EARLY, "0.3.0"):
+        marks.write_all(project)
     (HERE / f"{version}.json").write_text(json.dumps(names, indent=1) + "\n")
     pack(project)
 

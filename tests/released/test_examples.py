@@ -122,7 +122,12 @@ def test_an_interrupted_import_is_reported_and_continued(project):
         assert "import-unfinished" in said, deployed
         assert "the import of source.rdb has not finished" in said
         assert 0 < len(importing.keys("imported:*")) < len(IMPORTED)
-        importing.shardwright("import", "importing", "--from=source.rdb")  # another import would need a consent
+        command = ["import", "importing", "--from=source.rdb"]
+        # Since 0.4.0, an import counts its writes. The restart has reset the counts, so it asks before it continues.
+        if project.version in since("0.4.0"):
+            assert "since the import began" in importing.shardwright(*command, exits=(4,)).stderr
+            command.append("--allow=overwrites-keys")
+        importing.shardwright(*command)
         assert importing.keys("imported:*") == IMPORTED
         with importing.client(redis.Redis) as server:
             assert not server.function_list()

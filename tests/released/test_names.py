@@ -8,7 +8,7 @@ import yaml
 from tests.kit.environments import ROOT
 from tests.released.project import MAIN, VERSIONS, helm_values, released, unpack
 
-from shardwright.frontends.ansible.runs import option_names
+from shardwright.frontends.ansible.runs import option_names, variable_of
 from shardwright.model.plan import Step
 from shardwright.report.step_kinds import KINDS
 
@@ -96,8 +96,10 @@ def read_by_modules(tasks):
     """The variables that the modules of these tasks read themselves: the spec, consents, and the options of a verb."""
     for module in re.findall(r"'shardwright\.deploy\.(\w+)':", str(tasks)):
         source = (ROLES.parent / f"plugins/action/{module}.py").read_text()
-        options = [name for verb in re.findall(r'VERB = "(.+)"', source) for name in option_names(verb)]
-        yield from (f"shardwright_{name}" for name in ("spec", *re.findall(r'"(allow)"', source), *options))
+        for verb in re.findall(r'VERB = "(.+)"', source):
+            for option in option_names(verb):
+                yield from (f"shardwright_{option}", variable_of(verb, option))
+        yield from (f"shardwright_{name}" for name in ("spec", *re.findall(r'"(allow)"', source)))
 
 
 @pytest.mark.parametrize(("role", "variables"), merged(names["roles"] for names in ANSIBLE).items())
