@@ -72,6 +72,36 @@ def keys(local):
     return sum(at(port).dbsize() for port in local.ports)
 
 
+def hide_keys(local, names):
+    """Move these keys of one slot to another primary, and let both ends forget the move. Returns that primary."""
+    with redis.RedisCluster("127.0.0.1", local.ports[0], password=CANARY) as writer:
+        writer.mset(dict.fromkeys(names, "v"))
+        slot, owner = writer.keyslot(names[0]), writer.get_node_from_key(names[0]).port
+        other = next(node.port for node in writer.get_primaries() if node.port != owner)
+    source, target = at(owner), at(other)
+    target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.cluster("myid"))
+    source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target.cluster("myid"))
+    source.migrate("127.0.0.1", other, names, 0, 60_000, auth=CANARY)
+    for end in (source, target):
+        end.execute_command("CLUSTER SETSLOT", slot, "STABLE")
+    return target
+
+
+def test_no_verb_ends_a_server_whose_hidden_keys_its_next_start_would_delete(cluster):
+    names = [f"{{hidden}}{n}" for n in range(10)]
+    holder, before = hide_keys(cluster, names), processes(cluster)
+    for words in (("restart", "."), ("remove", *STOP[1:]), STOP):
+        refused = cluster.shardwright(*words)
+        assert says(refused, 4, "has 10 keys that no client can reach"), refused
+    assert processes(cluster) == before
+    consent = advised("restart-deletes-keys", refused.out + refused.err, "--allow")
+    assert says(done := cluster.shardwright(*STOP, *consent.split(), "--dry"), 0, "would stop"), done
+
+    holder.execute_command(*advised("restart-deletes-keys", refused.out + refused.err, "CLUSTER").split())
+    assert (done := cluster.shardwright("deploy", ".")).proved, done
+    assert missing(cluster, dict.fromkeys(names, "v")) == []
+
+
 def test_one_primary_is_restarted_after_a_handover_and_no_other(cluster):
     before, primary = processes(cluster), next(port for port, above in roles(cluster)[0].items() if above is None)
     assert says(done := cluster.shardwright("restart", ".", f"here:{primary}", "--dry"), 0, "fail over"), done

@@ -7,7 +7,9 @@ from contextlib import closing
 
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
+from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import storage_losses
 from shardwright.modes.replication.control.last_copies import read_last_copy_hazards
@@ -43,6 +45,30 @@ def unsaved_writes(spec: ClusterSpec, running: Collection[Seat]) -> list[Hazard]
     if running and skips_last_save(settings, aof=spec.persistence.aof):
         return [unsaved_writes_hazard(spec.name)]
     return []
+
+
+def refuse_hidden_keys(session: Session, stopping: Collection[Seat]) -> None:
+    """Refuse to stop running servers that would delete keys at their next start, as a restart does.
+
+    Unlike a restart, a stop may be urgent. So a consent allows it, and servers that can't be asked do not prevent it.
+
+    Raises:
+        PlanError: ``restart-deletes-keys``.
+    """
+    if not stopping or HazardKind.RESTART_LOSES_KEYS in session.request.allow:
+        return
+    try:
+        with closing(session.transport()) as transport:
+            findings = session.mode.hidden_keys(stopping, transport)
+    except ShardwrightError as error:  # a removal works without certificates
+        session.warn(f"the servers were not checked for hidden keys: {error.message} [keys-uncounted]")
+        return
+    for finding in findings:
+        if finding.severity is Severity.ERROR:
+            hint = f"{finding.hint}. To give them up, add --data allow=restart-loses-keys"
+            raise PlanError("restart-deletes-keys", f"no server is stopped: {finding.message}", hint=hint)
+    for finding in findings:
+        session.warn(f"{finding.message} [{finding.code}]")
 
 
 def refuse_drill(session: Session, targets: Collection[Seat]) -> None:

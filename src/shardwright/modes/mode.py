@@ -244,6 +244,9 @@ class Mode(Protocol):
             ApplyError: ``step-refused``, ``wait-timed-out``.
         """
 
+    def hidden_keys(self, seats: Collection[Seat], transport: Transport) -> Sequence[Finding]:
+        """An error for keys that these servers would delete at their next start, and a warning if one can't tell."""
+
     def maintenance(self, context: RunContext) -> Maintenance:
         """What lets primaries hand over before they go down, and waits for their return."""
 

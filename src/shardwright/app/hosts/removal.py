@@ -8,7 +8,7 @@ from functools import partial
 
 from shardwright.app.hosts.run_hosts import HostChange, RunHosts
 from shardwright.app.job import Job
-from shardwright.app.last_copies import hazards_of_stopping, losses_of, unsaved_writes
+from shardwright.app.last_copies import hazards_of_stopping, losses_of, refuse_hidden_keys, unsaved_writes
 from shardwright.errors import ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -78,6 +78,7 @@ class HostRemoval(Job[HostChange]):
             for server in blueprint.servers
             if is_running(server, state, blueprint.manager)
         ]
+        refuse_hidden_keys(session, running)
         lost_files = hazards_of_stopping(session, servers, losses_of(session))
         return (*lost_files, *unsaved_writes(session.environment.spec, running))
 

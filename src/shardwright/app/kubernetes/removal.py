@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from shardwright.app.job import Job, PlatformStep
-from shardwright.app.last_copies import hazards_of_stopping, unsaved_writes
+from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_writes
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.hazard_kind import HazardKind
@@ -77,6 +77,7 @@ class PodRemoval(Job[DeleteObject]):
         if not (spec.persistence.aof or spec.persistence.save):
             hint = f"to delete them anyway: --data confirm_data={spec.name}"
             raise PlanError("confirmation-differs", f"{text}; their keys are only in memory", hint=hint)
+        refuse_hidden_keys(self.session, running)
         yield Hazard(HazardKind.STOPS_SERVERS, names, text)
         yield from unsaved_writes(spec, running)
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from shardwright.app.executor import execute
 from shardwright.app.job import Job, PlatformStep
-from shardwright.app.last_copies import losses_of
+from shardwright.app.last_copies import losses_of, refuse_hidden_keys
 from shardwright.app.session import Session
 from shardwright.app.site import Power
 from shardwright.errors import ApplyError, PlanError
@@ -85,6 +85,7 @@ class _Stopping(Job[StopStep]):
         self._servers = [seat for seat in running if self.power.is_server(seat) and seat not in ending]
         others = [seat for seat in running if seat not in self._servers and seat not in ending]
         self.power.require_stoppable()
+        refuse_hidden_keys(self.session, self._servers)
         servers = self._plan_servers()
         return Plan((*_stopping(_ENDING, ending), *_stopping(_SENTINELS, others), *servers.phases), servers.hazards)
 

@@ -5,7 +5,7 @@ Each use case is a module of `control`. It is imported only when it runs: loadin
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -165,6 +165,12 @@ class ClusterMode:
         from shardwright.modes.cluster.control.rejoin import rejoin
 
         rejoin(self.topology, context)
+
+    def hidden_keys(self, seats: Collection[Seat], transport: Transport) -> Sequence[Finding]:
+        """See `Mode.hidden_keys`."""
+        from shardwright.modes.cluster.control.hidden_keys import hidden_keys_on
+
+        return tuple(hidden_keys_on(seats, transport))
 
     def maintenance(self, context: RunContext) -> Maintenance:
         """See `Mode.maintenance`."""

@@ -5,7 +5,7 @@ Each use case is a module of `control`. It is imported only when it runs.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -157,6 +157,10 @@ class SentinelMode:
         from shardwright.modes.sentinel.control.recovery import rejoin
 
         rejoin(self.topology, context)
+
+    def hidden_keys(self, seats: Collection[Seat], transport: Transport) -> Sequence[Finding]:  # noqa: ARG002 - as in `Mode`
+        """None: without slots, a server serves all its keys."""
+        return ()
 
     def maintenance(self, context: RunContext) -> Maintenance:
         """See `Mode.maintenance`."""

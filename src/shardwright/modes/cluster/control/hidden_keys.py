@@ -9,16 +9,19 @@ one with keys outside these is asked about the other slots.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from shardwright.errors import PlanError
+from shardwright.model.endpoint import host_port
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Silence
 from shardwright.model.wording import count
 from shardwright.modes.cluster.control.databases import count_keys, count_outside
-from shardwright.modes.cluster.observation import Role
+from shardwright.modes.cluster.control.observe import ALWAYS, observe
+from shardwright.modes.cluster.merge_views import merge_views
+from shardwright.modes.cluster.observation import Observation, Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.ports import Transport
 
@@ -54,6 +57,18 @@ def hidden_keys(state: ClusterState, transport: Transport) -> Iterator[Finding]:
             yield _unlocated(seat, outside)
 
 
+def hidden_keys_on(seats: Collection[Seat], transport: Transport) -> Iterator[Finding]:
+    """Like `hidden_keys`, but it asks only these servers, and the cluster need not be whole.
+
+    A server that starts goes by its own view when it deletes keys. So each one is judged by that alone.
+    """
+    observation = observe(transport, seats, ALWAYS)
+    for seat, silence in observation.silences.items():
+        yield _uncounted(seat, silence.detail)
+    for seat, view in observation.views.items():
+        yield from hidden_keys(merge_views(Observation({seat: view}, {})), transport)
+
+
 def refuse_restart_with_hidden_keys(state: ClusterState, transport: Transport) -> None:
     """Stop before a rolling restart if keys are hidden: Valkey and newer Redis delete them when they start.
 
@@ -66,11 +81,13 @@ def refuse_restart_with_hidden_keys(state: ClusterState, transport: Transport) -
 
 
 def _by_owner(holder: Seat, counts: Mapping[int, int], state: ClusterState) -> Iterator[Finding]:
-    for owner in state.nodes.values():
-        if slots := owner.slots & SlotSet.of(*counts):
+    owners = [(str(node.seat), node.id, node.slots) for node in state.nodes.values()]
+    owners += [(host_port(node.address, node.port), node.id, node.slots) for node in state.strangers]
+    for owner, owner_id, owned in owners:
+        if slots := owned & SlotSet.of(*counts):
             keys = count(sum(counts[slot] for slot in slots), "key")
-            message = f"{holder} has {keys} that no client can reach, in slots that {owner.seat} owns: {slots}"
-            mark = f"CLUSTER SETSLOT {next(iter(slots))} IMPORTING {owner.id}"
+            message = f"{holder} has {keys} that no client can reach, in slots that {owner} owns: {slots}"
+            mark = f"CLUSTER SETSLOT {next(iter(slots))} IMPORTING {owner_id}"
             others = "and the same for each of the other slots; " if len(slots) > 1 else ""
             hint = f"a restart can delete them; to keep them, run on {holder}: {mark}  {others}then deploy again"
             yield Finding("keys-hidden", Severity.ERROR, str(holder), message, hint)
