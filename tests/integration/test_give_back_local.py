@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.configured import Configured, at, configured
+from tests.kit.configured import Configured, at, configured, linked
 from tests.kit.environments import Environment, Result
+from tests.kit.releases import release
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]
@@ -65,10 +66,10 @@ class Taken:
 
 
 @contextmanager
-def adopted(servers: Configured, *options: object) -> Iterator[Taken]:
+def adopted(servers: Configured, *options: object, engine: str = "bundled") -> Iterator[Taken]:
     port = servers.ports[0]
     assert (done := servers.adopt(port, *options)).exit_code == 0, done.output
-    text = re.sub(r"(?m)^engine:.*(\n +.*)*", "engine: bundled", servers.text)
+    text = re.sub(r"(?m)^engine:.*(\n +.*)*", f"engine: {engine}", servers.text)
     text = re.sub(r"(?m)^paths:.*(\n +.*)*", f"paths: {{base: {servers.directory / 'base'}}}", text)
     made = Environment(servers.home, text.replace("name: taken", f"name: taken-{port}"))  # the lock goes by the name
     try:
@@ -115,6 +116,28 @@ def test_what_was_changed_at_runtime_survives_the_way_in_and_the_way_back(tmp_pa
         assert at(port).info("replication")["role"] == "master"
         assert at(port, username="new", password="secret").get("after") == "1"
         assert (at(port).mget("before", "deleted"), "gone" in at(port).acl_users()) == (["2", None], False)
+
+
+@pytest.mark.parametrize("earlier", ["", "replicaof no one"], ids=["as-written", "amended-by-0.4.0"])
+def test_a_promoted_server_does_not_copy_its_former_primary(tmp_path: Path, earlier: str) -> None:
+    binary = release("redis", "7.0")
+    with configured(tmp_path, binary) as servers:
+        port, former = servers.ports[:2]
+        servers.start(former, "bind 127.0.0.1 -::1")  # as Debian's file says
+        servers.start(port, f"SLAVEOF 127.0.0.1 {former}")
+        linked(at(port))
+        at(port).replicaof("NO", "ONE")
+        with adopted(servers, engine=f"{{product: redis, program: {binary}}}") as taken:
+            original = taken.config.read_text()
+            taken.take_over()
+            if earlier:
+                taken.config.write_text(f"{original}{earlier}\n")
+            at(port).mset({f"key{n}": n for n in range(100)})
+            code, said = taken.give_back()
+        taken.start_old()
+        wait_for(lambda: at(port).info()["uptime_in_seconds"] > 2, "it has had its turn to connect")
+        assert (at(port).dbsize(), at(former).info()["sync_full"]) == (100, 1)
+        assert (code, "100 keys" in said) == (0, True), said
 
 
 def test_a_server_that_cannot_save_keeps_running(tmp_path: Path) -> None:

@@ -330,6 +330,18 @@ def test_one_server_survives_a_reboot_and_goes_back(lab: Lab, tmp_path: Path, st
 
 
 @pytest.mark.long
+def test_the_way_back_fails_if_the_old_service_starts_without_the_keys(lab: Lab, tmp_path: Path) -> None:
+    old, made = single(lab, tmp_path, setups.debian_server)
+    host, keys = old.host, old.client.dbsize()
+    assert (done := made.shardwright(*ALONE, timeout=600)).code == 0, done
+    host.exec("sed -i '/^ExecStart=/s/$/ --dbfilename other.rdb/' /lib/systemd/system/redis-server.service")
+    failed = host.exec("sh /etc/shardwright/trial/6379.give-back", check=False, timeout=300)
+    assert (failed.returncode, f"and our server had {keys}." in failed.stderr) == (1, True), failed
+    assert old.client.dbsize() == 0
+    host.exec("redis-check-rdb /var/lib/shardwright/trial/6379/given-back.*/dump.rdb")
+
+
+@pytest.mark.long
 def test_a_server_without_a_service_and_one_that_cron_has_started(lab: Lab, tmp_path: Path) -> None:
     old, made = single(lab, tmp_path, setups.server_by_hand)
     old.client.shutdown(save=True)

@@ -50,11 +50,15 @@ ask_settings() { # sets `users`, `settings` and `is_admin`; from our configurati
   settings=$(printf '%s\n' "save ${points:-\"\"}" "appendfsync $(config_of appendfsync)")
 }
 
-ask_state() { # sets `has_aof`, `old_primary` and `memory` from the running server
+lasting_keys() { # by the INFO in `answer`: the keys without an expiry, in all databases
+  printf '%s\n' "$answer" | awk -F '[=,]' '/^db[0-9]+:keys=/ { keys += $2 - $4 } END { printf "%.0f\n", keys }'
+}
+
+ask_state() { # sets `has_aof`, `old_primary`, `our_keys` and `memory` from the running server
   { ask_port - INFO && [ -n "$(info_of role)" ]; } || { ask_port "$login" INFO && [ -n "$(info_of role)" ]; } ||
     leave "it does not answer INFO ($(printf '%s\n' "$answer" | tail -n 2 | head -n 1 | tr -cd ' -~')). Look at its log"
   [ "$(info_of loading)" = 0 ] || leave "it is loading its data. Run this again when it has"
-  has_aof=no old_primary=
+  has_aof=no old_primary='' our_keys=$(lasting_keys)
   [ "$(info_of aof_enabled)" = 0 ] || has_aof=yes
   [ "$(info_of role)" = master ] || old_primary="$(info_of master_host) $(info_of master_port)"
   memory=$(printf '%s\n' "maxmemory $(info_of maxmemory)" "maxmemory-policy $(info_of maxmemory_policy)")
@@ -132,13 +136,21 @@ not_written() { # <file> <what to do with the lines> <lines>
   return 1
 }
 
+write_config() { # with `replaced` and `added`
+  former=$(former_primary "$added")
+  amend_old_config "$replaced${former:+${replaced:+|}$former}" "$added" && return 0
+  removals=${replaced:+Remove its users, and the state of a Sentinel. }
+  removals=$removals${former:+Remove its lines with replicaof or slaveof, also in included files. }
+  not_written "$old_config" "${removals}Add at its end" "$added"
+}
+
 return_config() { # sets `problem` if it fails
   replaced='' added=''
   if [ -z "$old_config" ]; then return 0; fi
   read_old_config || { problem="$old_user can't read $old_config, or a file that it includes" && return 1; }
   if [ -n "$resumed" ]; then # only its role may be missing
     added=$(differing "$(data_lines)")
-    amend_old_config '' "$added" || not_written "$old_config" 'Add at its end' "$added"
+    write_config
     return
   fi
   added=$(differing "$(data_lines && printf '%s\n' "$settings" "$memory" && { [ ! -f "$base.conf" ] || login_lines; })")
@@ -152,8 +164,7 @@ return_config() { # sets `problem` if it fails
   elif [ -n "$(old_value user)" ] || ! has_only_requirepass; then
     replace_lines user "$users"
   fi
-  amend_old_config "$replaced" "$added" ||
-    not_written "$old_config" "${replaced:+Remove its users, and the state of a Sentinel. }Add at its end" "$added"
+  write_config
 }
 
 # --- before the stop -----------------------------------------------------------------------------------------------------
@@ -281,7 +292,17 @@ check_old_server() { # sets `problem` if the old service has not started as our 
   problem="$old_unit has started with role:$(info_of role) and aof_enabled:$(info_of aof_enabled), wanted $role and $aof. \
 Remove the options from its command line that override ${old_config:-these}"
   [ "$(info_of role) $(info_of aof_enabled)" = "$role $aof" ] || return 1
+  [ "$role" != master ] || old_keys=$(lasting_keys) # a replica may be in the middle of a full copy
   ! keeps_nothing || in_directory "$old_user" "$old_dir" rm -f "./$old_rdb" # a later start would bring back old keys
+}
+
+# Clients write until the stop, and from the start on. So the numbers may differ, and starting ours again would lose writes.
+compare_keys() {
+  [ -n "$our_keys" ] && [ -n "$old_keys" ] || return 0
+  counts="$old_unit has $old_keys keys without an expiry, and our server had $our_keys"
+  [ $((old_keys * 2)) -ge "$our_keys" ] || fail "$counts. Unless clients have deleted them, it has not loaded the data in \
+$old_dir: see  journalctl -u $old_unit  and the options of its command line. Our files are kept in $new_dir/given-back.*"
+  echo "$counts"
 }
 
 tell_how_to_start() {
@@ -293,6 +314,7 @@ tell_how_to_start() {
   else
     echo "it has no configuration file, so give it its users and passwords, and these options: $options"
   fi
+  [ -z "$our_keys" ] || echo "it had $our_keys keys without an expiry: once it runs, compare that with INFO keyspace"
   ! keeps_nothing || echo "it keeps nothing on disk: once it runs, delete the snapshot in its directory"
 }
 
@@ -305,7 +327,7 @@ give_back() { # [user]
 return_server() {
   # shellcheck source=/dev/null
   . "$base.old-server"
-  running='' resumed='' settings='' has_aof=yes
+  running='' resumed='' settings='' has_aof=yes our_keys='' old_keys=''
   read_login "$@"
   trap '' HUP PIPE # the server must not stay down because the connection broke
   if [ -e "$base.taken-over" ]; then
@@ -330,4 +352,5 @@ return_server() {
     for name in dump.rdb appendonlydir nodes.conf started.conf; do [ ! -e "$name" ] || mv "$name" "$aside"; done'
   rm -f "$base.old-lines"
   forget_takeover
+  compare_keys
 }

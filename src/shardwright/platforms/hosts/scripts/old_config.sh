@@ -42,6 +42,8 @@ differing() { # <lines>: those whose value the old configuration does not have
       value = sprintf("%.0f", value * (RLENGTH == 2 ? 1024 : 1000) ^ index("kmg", tolower(substr(value, RSTART, 1))))
     }
     !wanted && name == "save" && saves++ && value != "" && has[name] != "" { value = has[name] " " value }
+    # This pair of lines is never what is wanted: see `former_primary`.
+    !wanted && name == "replicaof" && value == "no one" && has[name] != value { value = "undone" }
     !wanted { has[name] = value; next }
     # A relative directory stays the same, unless CONFIG SET may change it.
     name == "dir" && has[name] !~ /^\// && has["enable-protected-configs"] !~ /yes|local/ { next }
@@ -58,6 +60,11 @@ data_lines() { # the lines with which the old server loads the files that the fa
     echo 'appendonly no'
   fi
   [ -n "$old_nodes" ] || echo "replicaof ${old_primary:-no one}"
+}
+
+# In Redis 7.0, `replicaof no one` does not undo an earlier line: the server copies whatever has that port on its own host.
+former_primary() { # <lines to add>: the pattern of the lines that must become comments, if the server is to be a primary
+  ! printf '%s\n' "$1" | grep -qx 'replicaof no one' || echo 'replicaof|slaveof'
 }
 
 edited() { # <pattern of the lines that become comments> <lines to add>; the file on stdin. The text never gets shorter.
@@ -102,5 +109,7 @@ pin_old_config() { # sets `lacking`: what CONFIG SET or REPLICAOF have changed, 
   lacking=
   [ -n "$old_dir" ] && read_old_config || return 0
   lacking=$(differing "$(data_lines)")
-  amend_old_config '' "$lacking" && lacking=
+  amend_old_config "$(former_primary "$lacking")" "$lacking" && lacking= && return 0
+  amend_old_config '' "$lacking" # an included file can't be changed, but the main one can still name the right data
+  return 1
 }

@@ -153,7 +153,7 @@ roll_back() { # <why>: our server has served no client, so the old files are sti
     refuse takeover-failed "$why; it is down, and its old files are unchanged" "deploy again, or start it as you did before"
   pin_old_config ||
     refuse takeover-failed "$why; it is down, and its old files are unchanged" \
-      "deploy again; or add these lines to $old_config, and start $old_unit: $(printf %s "$lacking" | tr '\n' ';')"
+      "deploy again; or set these directives in $old_config, remove their other lines, and start $old_unit: $(printf %s "$lacking" | tr '\n' ';')"
   forget_takeover
   start_old >/dev/null 2>&1 ||
     refuse takeover-failed "$why; $old_unit does not start again either; its files are unchanged" "journalctl -u $old_unit"
