@@ -149,7 +149,7 @@ def test_other_ports_beside_servers_of_this_cluster(
     text = only(refused(environment, blueprint, replace(bare, adopted=(7000, 7001))), "ports-moved")
     assert "ports 7000, 7001" in text
     assert "new ones on port 6379" in text
-    assert "first remove them with the old cluster.yml" in text
+    assert text.index("shardwright backup") < text.index("shardwright remove")
 
 
 def test_a_server_that_was_taken_out_is_left_to_the_plan(

@@ -54,10 +54,12 @@ from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.state import moved_names, preflight
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
+from shardwright.platforms.hosts.state.left_data import empty_start
 from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.ports import Fault
+from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
@@ -211,6 +213,10 @@ class HostSite(RunHosts):
         """Reject what no single host can know."""
         seen = [host.blueprint_and_state for host in self.included if host.state]
         if error := stale_sentinels(starmap(saved_roles, seen)) or older_engines(starmap(host_engine, seen)):
+            raise error
+        allowed = set(self.session.request.allow).union(*self.allowed_on.values())
+        needs_own_data = HazardKind.STARTS_EMPTY not in allowed and not is_restoring(self.access.spec.security)
+        if needs_own_data and (error := empty_start(seen)):
             raise error
         refuse_missing_sentinels(self.session, self.included, self._left_out)
 

@@ -8,10 +8,22 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model import ClusterSpec, Paths
 
 KEY_RECORD = "key-counts.json"
 """The file beside the configurations that says how many keys each shard held at the last deploy."""
+DATA_NOTE = "data-left-in"
+"""The file in which a removal lists the directories where data stays, one a line, unless that is the default."""
+
+
+def default_data(config: str) -> str:
+    """The directory for a cluster's data without `paths.data`, given that of its configurations; empty if unknown."""
+    directory, defaults = PurePosixPath(config), Paths()
+    if directory.parent == defaults.config:
+        return str(defaults.data / directory.name)
+    if directory.parent.name == "config":  # below `paths.base`
+        return str(directory.parent.with_name("data") / directory.name)
+    return ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,16 +13,17 @@ from enum import StrEnum
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance
-from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD
+from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD, default_data
 from shardwright.platforms.hosts.blueprint.sidecars import remove_sidecars
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.firewall.changes import removal_changes
 from shardwright.platforms.hosts.repository.changes import remove_pins
-from shardwright.platforms.hosts.state.data_directories import mark_of
-from shardwright.platforms.hosts.state.host_questions import parent
+from shardwright.platforms.hosts.state.data_directories import instances_with_data, mark_of
+from shardwright.platforms.hosts.state.host_questions import data_note_path, parent
+from shardwright.platforms.hosts.state.left_data import left_data
 from shardwright.platforms.hosts.state.model import HostState
-from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
 from shardwright.spec.model import ServiceManager
 
 ROOTS = ("/run", "/var", "/var/run", "/tmp")  # noqa: S108 - a removal must keep these
@@ -41,7 +42,7 @@ class Removal(StrEnum):
 def removals(blueprint: Blueprint, state: HostState, *, with_data: bool) -> tuple[Change, ...]:
     """The changes that remove everything of `blueprint` that is on the host, in order."""
     rules = (Change(Removal.FIREWALL, text, action) for text, action in removal_changes(blueprint, state))
-    found = [*_services(blueprint, state), *rules, *_files(blueprint, state)]
+    found = [*_services(blueprint, state), *rules, *_data_note(blueprint, state, with_data), *_files(blueprint, state)]
     if with_data:
         found += _data(blueprint, state)
     return (*found, *_directories(blueprint, state, with_data))
@@ -121,6 +122,19 @@ def stop_change(blueprint: Blueprint, running: Sequence[Instance]) -> Change:
     return Change(Removal.SERVICES, f"stop {', '.join(i.name for i in running)}", Remove(words))
 
 
+def _data_note(blueprint: Blueprint, state: HostState, with_data: bool) -> Iterator[Change]:
+    """Note where the data stays, before the configurations go. A deploy with another `paths.data` then finds it."""
+    note = data_note_path(blueprint)
+    directories = [server.data for server in instances_with_data(blueprint, state)] or left_data(blueprint, state)
+    roots = sorted({parent(directory) for directory in directories})
+    content = "".join(f"{root}\n" for root in roots)
+    if with_data or roots == [default_data(parent(note))]:
+        if state.path(note).kind == "file":
+            yield Change(Removal.FILES, f"remove {note}", Remove(("drop_files", note)))
+    elif roots and state.path(note).sha256 != sha256_of(content):
+        yield Change(Removal.FILES, f"note in {note} where the data stays", Remove(("write_note", note, *roots)))
+
+
 def _files(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     there = [f.path for f in blueprint.files if state.path(f.path).kind == "file"]
     beside = [i.config.removesuffix(".conf") for i in blueprint.instances]
@@ -166,6 +180,8 @@ def _directories(blueprint: Blueprint, state: HostState, with_data: bool) -> Ite
     data = {i.data for i in blueprint.instances}
     logs = {parent(i.log) for i in blueprint.instances if i.log}
     kept = set() if with_data else {path for d in data | logs for path in _upwards(d)}
+    if not with_data and state.path(data_note_path(blueprint)).kind == "file":
+        kept.update(_upwards(data_note_path(blueprint)))
     there = [d.path for d in blueprint.directories if state.path(d.path).kind == "directory" and d.path not in kept]
     if there:
         there += [path for i in blueprint.instances if i.pidfile for path in _upwards(i.pidfile)[-4:-1]]

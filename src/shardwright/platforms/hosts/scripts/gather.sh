@@ -255,6 +255,7 @@ part_instances() {
   each "$SW_INSTANCES" one_instance
   config=${SW_INSTANCES#*|}
   beside "${config%%|*}"
+  left_data
 }
 
 part_nodes() { # by our own script there, which knows whole lists of nodes from damaged ones; an old one says nothing

@@ -31,6 +31,12 @@ drop_files() { # <path>...
   return "$code"
 }
 
+write_note() { # <path> <line>...
+  note=$1
+  shift
+  printf '%s\n' "$@" | base64 | put "$note" '' '' 0644
+}
+
 drop_sidecar() { # <its files, without the extension> <its run directory> [its log]
   drop_files "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 "$2"/haproxy.cfg "$2"/named.sock ${3+"$3" "$3".*}
   rmdir -- "$2" 2>/dev/null || return 0

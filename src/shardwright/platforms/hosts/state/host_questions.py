@@ -20,7 +20,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     PackageSource,
     ProgramSource,
 )
-from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD
+from shardwright.platforms.hosts.blueprint.paths import DATA_NOTE, KEY_RECORD, default_data
 from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.repository.channel import pin_paths
@@ -41,7 +41,7 @@ def look_script(blueprints: Iterable[Blueprint]) -> str:
     blueprints = tuple(blueprints)
     asked = _questions(blueprints)
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
-    names = ("other_users.sh", "reason.sh", "selinux.sh", "program.sh", "other_starts.sh", "gather.sh")
+    names = ("other_users.sh", "reason.sh", "selinux.sh", "program.sh", "other_starts.sh", "left_data.sh", "gather.sh")
     gather = shlex.quote("".join(map(script_text, names)))
     return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
 
@@ -83,6 +83,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     places += pin_paths(first.cluster)
     places += Names.of(first).paths
     places += [give_back_path(i) for i in first.instances]
+    places.append(data_note_path(first))
     return {
         "SW_CLUSTER": first.cluster,
         "SW_PACKAGES": _lines(packages),
@@ -94,6 +95,9 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_LABELED": _lines(ours),
         "SW_INSTANCES": _lines(map(_instance, every)),
         "SW_KEY_RECORD": KEY_RECORD,
+        "SW_DATA": _lines(server.data for server in first.servers),
+        "SW_DATA_NOTE": data_note_path(first),
+        "SW_DEFAULT_DATA": default_data(parent(data_note_path(first))),
         "SW_GUARD": first.guard,
         "SW_NODES": " ".join(str(i.endpoint.port) for i in first.instances),
         "SW_UNITS": " ".join(dict.fromkeys(units)),
@@ -107,6 +111,11 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_PROGRAMS": _lines(first.programs),
         "SW_PROTECTED": _lines([parent(first.guard), *(parent(i.config) for i in every)]),
     }
+
+
+def data_note_path(blueprint: Blueprint) -> str:
+    """See `DATA_NOTE`. It lies beside the configurations, which stay in place when `paths.data` changes."""
+    return f"{parent(blueprint.instances[0].config)}/{DATA_NOTE}"
 
 
 def give_back_path(instance: Instance) -> str:

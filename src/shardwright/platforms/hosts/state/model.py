@@ -266,6 +266,8 @@ class HostState:
         restoring: instances that keep clients out, because a backup is being restored into them.
         trust: the CAs that the servers trust, and the host's certificate, as PEM; empty without TLS.
         adopted: ports of all servers of this cluster that a deploy has set up on the host, as the guard has noted them.
+        marked_data: path and mark of each directory with data, below the present and the former `paths.data`. Only
+            looked for if a server has never run in its directory.
         origins: by process ID, what runs the servers that no deploy has started.
         starters: what can start such servers. Only looked for if one runs, or if a package's service is enabled.
         taken_over: ports whose takeover has copied all data.
@@ -346,6 +348,7 @@ class HostState:
     restoring: tuple[str, ...] = ()
     trust: tuple[str, str] = ("", "")
     adopted: tuple[int, ...] = ()
+    marked_data: tuple[tuple[str, str], ...] = ()
     origins: tuple[tuple[int, Origin], ...] = ()
     starters: tuple[Starter, ...] = ()
     taken_over: tuple[int, ...] = ()

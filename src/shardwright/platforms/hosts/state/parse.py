@@ -129,6 +129,7 @@ class _Reader:
             stale=tuple(r[0] for r in self.all("stale")),
             restoring=tuple(r[0] for r in self.all("restoring")),
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),
+            marked_data=tuple((r[0], r[1]) for r in self.all("marked-data")),
             origins=tuple((_number(r[0]), _origin(r, data_disks)) for r in self.all("origin")),
             starters=tuple(dict.fromkeys(map(_starter, self.all("starter")))),
             taken_over=tuple(_number(r[0]) for r in self.all("takeover") if r[1] == "copied"),

@@ -64,9 +64,18 @@ def _moved_ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
             "ports-moved",
             f"{who}: {blueprint.cluster} has servers there on {_listed(others)}, which cluster.yml does not name, and "
             f"wanted are new ones on {_listed(new)}: a deploy would create a second, empty cluster",
-            hint="put the ports back; or, if you no longer need the old servers, first remove them with the old "
-            "cluster.yml",
+            hint=f"put the ports back. {other_ports_hint(blueprint.cluster)}",
         )
+
+
+def other_ports_hint(cluster: str) -> str:
+    """How to take the data to other ports. Moving the directories is not enough: members know each other by port."""
+    return (
+        "To take the data to other ports, stop the clients, and run with the old ports:  "
+        f"shardwright backup create {ENVIRONMENT} --to port-change  and if that succeeds:  "
+        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}  then with the new ports:  "
+        f"shardwright deploy {ENVIRONMENT} --data from_backup=port-change  (without a password: deploy, then restore)"
+    )
 
 
 def _listed(ports: list[int]) -> str:

@@ -1,0 +1,40 @@
+# shellcheck shell=sh disable=SC2154 # a part of gather.sh, and stands before it
+# Finds the data of this deployment under other ports, or under its former paths.data. Changes nothing.
+
+former_roots() { # where the data was last: by the configurations; after a removal by its note; else at the default
+  set -- "${SW_DATA_NOTE%/*}"/[0-9]*.conf
+  if [ -f "$1" ]; then
+    for config in "$@"; do with_file "$config" sed -n 's,^dir "*\(/.*\)/[0-9]*"*$,\1,p'; done
+  else
+    with_file "$SW_DATA_NOTE" cat || printf '%s\n' "$SW_DEFAULT_DATA"
+  fi
+}
+
+part_marked() { # the directory $instance with its mark, if it has data
+  for file in dump.rdb appendonly.aof appendonlydir/appendonly.aof.manifest; do
+    [ -s "$instance/$file" ] || continue
+    if read_theirs "$instance/.shardwright-node"; then say marked-data "$instance" "$first"; fi
+    return 0
+  done
+}
+
+one_root() {
+  for instance in "$1"/[0-9]*; do
+    case ${instance##*/} in *[!0-9]*) continue ;; esac
+    # An NFS server may deny access to root but allow the servers' user (root_squash).
+    if [ "$SW_USER" ] && [ ! -r "$instance" ] && [ "$own_uid" = 0 ]; then
+      env -i PATH="$PATH" LC_ALL=C su -s /bin/sh -c "$SELF" "$SW_USER" gather marked "$instance" 2>/dev/null
+    else
+      part_marked
+    fi
+  done
+}
+
+one_unused() { [ -f "$1/.shardwright-node" ] || unused=$1; }
+
+left_data() { # only if a server has never run in its directory: most looks need no further process
+  unused=
+  each "$SW_DATA" one_unused
+  [ -z "$unused" ] || each "$({ printf '%s\n' "${unused%/*}" && former_roots; } | sort -u)" one_root
+}
+
