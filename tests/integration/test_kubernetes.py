@@ -297,6 +297,25 @@ def test_volumes_grow_while_their_pods_run(pods: Pods) -> None:
     assert pods.uids() == running
 
 
+@pytest.mark.long
+def test_pods_are_neither_stopped_nor_removed_while_keys_are_hidden(pods: Pods) -> None:
+    with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
+        slot, owner = client.keyslot("hidden"), client.get_node_from_key("hidden")
+        other = next(node for node in client.get_primaries() if node.name != owner.name)
+        holder = redis.Redis(other.host, other.port, password=CANARY, single_connection_client=True)
+        holder.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", client.cluster_myid(owner))
+        holder.execute_command("ASKING")
+        holder.set("hidden", "v")
+        holder.execute_command("CLUSTER SETSLOT", slot, "STABLE")
+    for verb in ("stop", "remove"):
+        code, said = pods.run(verb, "--allow=stops-servers")
+        assert (code, "has 1 key that no client can reach" in said, pods.whole()) == (4, True, True), said
+    holder.execute_command(*advised("restart-deletes-keys", said, "CLUSTER").split())
+    code, said = pods.run("deploy")
+    assert code == 0, said
+    assert lost_writes(pods.address(), {"hidden": "v"}) == 0
+
+
 def test_a_removal_keeps_the_volumes_and_a_later_deploy_finds_the_data(pods: Pods) -> None:
     """All Services are new then, so no server knows the address of another. The API server restarts meanwhile."""
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
