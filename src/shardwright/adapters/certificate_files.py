@@ -97,9 +97,13 @@ def require_ca_consent(spec: ClusterSpec, allowed: Collection[str]) -> None:
         return
     text = (
         f"CI is set, and {os.path.relpath(spec.tls.own)} has no CA. If the job's files are deleted, so is the key of a "
-        "new CA, and no later deploy can reach the servers. To give the job a CA instead:  shardwright explain ci"
+        "new CA, and no later deploy can reach the servers"
     )
     if refusal := missing_consent((Hazard(HazardKind.MAKES_CA_IN_CI, spec.name, text),), allowed, "making a CA"):
+        refusal.hint = (
+            "run the first deploy on your own machine, and give the job that CA:  shardwright explain ci  "
+            "Only if the job keeps its files: --data allow=makes-ca-in-ci"
+        )
         raise refusal
 
 

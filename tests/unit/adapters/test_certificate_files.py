@@ -272,7 +272,7 @@ def found_in(spec: ClusterSpec, secret: dict[str, str]) -> set[str]:
 def test_in_ci_a_ca_is_made_only_with_its_consent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CI", "true")
     spec = made_in(tmp_path)
-    with pytest.raises(PlanError, match="makes-ca-in-ci"):
+    with pytest.raises(PlanError, match=r"hint: .*shardwright explain ci.*allow=makes-ca-in-ci"):
         certificates_of(spec, ["stops-servers"])
     assert list(tmp_path.iterdir()) == []
     assert certificates_of(spec, ["makes-ca-in-ci"]) == certificates_of(spec)
