@@ -99,3 +99,8 @@ def test_a_user_of_some_keys_and_channels_may_use_no_others(tmp_path: Path, bina
         assert refused(at, "shop", "SET shop:1 v|GET prices:1|SUBSCRIBE news|KEYS shop:*") == set()
         denied = every("SET prices:1 v|GET other|SUBSCRIBE rumours|DEL shop:1")
         assert refused(at, "shop", "|".join(denied)) == denied
+        at.execute_command("ACL", "SETUSER", "django", "on", *acl_rules(Role.APP, product, ["*"], ["*"], ["+flushdb"]))
+        assert (refused(at, "shop", "FLUSHDB"), refused(at, "django", "FLUSHDB|FLUSHALL")) == (
+            {"FLUSHDB"},
+            {"FLUSHALL"},
+        )
