@@ -43,7 +43,7 @@ def login_of(settings: Mapping[str, Sequence[Any]]) -> dict[str, Any]:
             continue
         if name != "private_key_file":
             login[SETTINGS[name]] = value
-        elif (key := _key_file(str(value), str(origin))).is_file():  # ssh passes over a missing one
+        elif os.path.isfile(key := _key_file(str(value), str(origin))):  # ssh passes over a missing one
             login["key"] = str(key)
     return login
 

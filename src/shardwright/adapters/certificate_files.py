@@ -49,6 +49,7 @@ from shardwright.server.certificates import (
     read_leaf,
 )
 from shardwright.server.pem import decode, public_part
+from shardwright.spec.file_access import may_exist
 from shardwright.spec.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
 from shardwright.spec.regular_files import read_regular
@@ -112,7 +113,7 @@ def _lacks_ca(tls: Tls) -> bool:
     if tls.ca or tls.secret:
         return False
     parts = (Path(tls.own, "ca.crt"), Path(tls.own, "ca.key"), tls.ca_key)
-    return not any(os.path.exists(part) for part in parts)
+    return not any(may_exist(part) for part in parts if part)
 
 
 def _stand_in(spec: ClusterSpec, tls: Tls) -> Certificates:

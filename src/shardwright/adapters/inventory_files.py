@@ -7,6 +7,7 @@ from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
 from shardwright.errors import Problem, SpecError
+from shardwright.spec.file_access import absence
 from shardwright.spec.inventory import Inventory, Tool
 from shardwright.spec.schema import InventorySection
 
@@ -25,9 +26,10 @@ def read_inventory(source: str, section: InventorySection, directory: Path) -> I
         SpecError: ``inventory-missing``. Both tools would take a wrong path for something else, and go on.
         ApplyError: the tool is missing or failed.
     """
-    if os.path.isabs(source) and not os.path.exists(source):
+    if os.path.isabs(source) and not os.access(source, os.R_OK) and not os.access(source, os.X_OK):
         hint = "a relative path starts at the spec's directory; write a pyinfra function as module:function"
-        raise SpecError([Problem("inventory-missing", "hosts.inventory", f"no file {source}", "an inventory", hint)])
+        found, hint = absence(source, hint)
+        raise SpecError([Problem("inventory-missing", "hosts.inventory", found, "an inventory", hint)])
     if Tool(section.tool or _tool_of(source)) is Tool.PYINFRA:
         return pyinfra_inventory.list_hosts(source, directory)
     return ansible_inventory.list_hosts(source, section.group)

@@ -19,6 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from shardwright.spec.file_access import denial
 from shardwright.spec.jump_host import NONE
 from shardwright.spec.model import Ssh
 
@@ -138,6 +139,8 @@ def resolve(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Login:
 def _options(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Options:
     file = ssh.config or os.path.expanduser("~/.ssh/config")
     exists = os.path.exists(file)
+    if ssh.config and (reason := denial(file)):
+        raise PermissionError(f"the ssh configuration can't be read: {reason}")
     if ssh.config and not exists:
         raise FileNotFoundError(f"no ssh configuration {file}")
     if not exists and not _system_matters():

@@ -41,6 +41,7 @@ from pyinfra.connectors.sshuserclient.client import SSHClient, get_ssh_config
 from shardwright.adapters import ssh_config
 from shardwright.adapters.ssh import keep_alive
 from shardwright.adapters.ssh_config import Login, Options
+from shardwright.spec.file_access import is_readable_file
 from shardwright.spec.jump_host import hops, jump_hosts, through
 from shardwright.spec.model import HostSpec, Ssh
 from shardwright.spec.ssh_key import has_passphrase
@@ -191,7 +192,7 @@ def _known_hosts(login: Login, directory: Path, *, accepts_new: bool) -> tuple[s
         return str(file), "yes"
     file = Path(login.known_hosts[0])
     if not accepts_new:
-        return str(file) if file.exists() else os.devnull, "yes"
+        return str(file) if os.access(file, os.R_OK) else os.devnull, "yes"
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _FILES, file.open("ab+") as lines:
         lines.seek(max(0, lines.seek(0, os.SEEK_END) - 1))
@@ -248,7 +249,7 @@ class _AgentLogin:
         except (OSError, paramiko.SSHException):
             return ()
         files = [Path(f"{key.removesuffix('.pub')}.pub") for key in login.keys]
-        if not login.only_keys or not files or not all(file.is_file() for file in files):
+        if not login.only_keys or not files or not all(is_readable_file(file) for file in files):
             return keys
         named = [word for file in files for word in file.read_text(errors="replace").split()]
         return [key for key in keys if key.get_base64() in named or "-cert-" in key.get_name()]

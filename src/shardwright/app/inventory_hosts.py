@@ -9,6 +9,7 @@ from typing import Any
 
 from shardwright.adapters.inventory_entries import addresses_of, entries_of
 from shardwright.errors import Problem, SpecError
+from shardwright.spec.file_access import may_exist
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool
 from shardwright.spec.names import nearest
 from shardwright.spec.schema import InventorySection, SshSection
@@ -91,7 +92,7 @@ class HostFinder:
             found = f"{_shown(named)}, but the command has --inventory {self.given}"
             hint = "leave out --inventory; or remove hosts.inventory to use the group of any inventory"
             raise SpecError([Problem("inventory-differs", "hosts.inventory", found, "the same inventory", hint)])
-        if os.path.isabs(given) and not os.path.exists(given):
+        if os.path.isabs(given) and not may_exist(given):
             hint = "correct the path of --inventory: it starts at the working directory"
             raise SpecError([Problem("inventory-missing", "hosts", f"no file {self.given}", "an inventory", hint)])
         return named or given

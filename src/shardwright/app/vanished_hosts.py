@@ -14,6 +14,7 @@ from shardwright.app.environment import Environment, path_of
 from shardwright.app.request import Request
 from shardwright.errors import Problem, ShardwrightError, SpecError
 from shardwright.model.run import Command
+from shardwright.spec.file_access import may_exist
 from shardwright.spec.load import TooFewHosts
 from shardwright.spec.model import ClusterSpec, Domain
 
@@ -36,7 +37,7 @@ def _with_vanished_hosts(error: TooFewHosts, path: Path) -> SpecError:
     from shardwright.app.open_session import open_session
 
     tls = error.spec.tls
-    if tls is not None and not tls.ca and not Path(tls.own, "ca.crt").exists():
+    if tls is not None and not tls.ca and not may_exist(Path(tls.own, "ca.crt")):
         return error  # connecting would make a CA
     try:
         environment = Environment(path, _fitting(error.spec))

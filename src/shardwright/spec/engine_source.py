@@ -13,6 +13,7 @@ from pathlib import Path, PurePosixPath
 
 from shardwright.engines import engine_of
 from shardwright.spec.draft import Draft
+from shardwright.spec.file_access import is_readable_file
 from shardwright.spec.model import Product
 from shardwright.spec.schema import EngineSection
 from shardwright.spec.security import local_path
@@ -66,7 +67,7 @@ def _program(draft: Draft, section: EngineSection) -> None:
 
 def _product_in(bundle: Path) -> str:
     """``redis`` or ``valkey``, as the manifest at the start of the archive says; empty if it can't be read."""
-    if not bundle.is_file():
+    if not is_readable_file(bundle):
         return ""
     try:
         with tarfile.open(bundle, "r|gz") as archive:

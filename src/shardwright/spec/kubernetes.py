@@ -7,12 +7,14 @@ would think that they work.
 from __future__ import annotations
 
 import json
+import os
 import shlex
 from pathlib import Path as FilePath
 
 from shardwright.engines.values import bytes_of
 from shardwright.spec import expose, kubernetes_storage, policies, resources
 from shardwright.spec.draft import Draft
+from shardwright.spec.file_access import absence
 from shardwright.spec.kubernetes_storage import class_of, export_of
 from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import Access, Domain, HostSpec, KubernetesSpec, Product
@@ -82,7 +84,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
     section = draft.get("kubernetes", KubernetesSection)
     if section is None:
         return None
-    path = FilePath(section.kubeconfig).expanduser()
+    path = FilePath(os.path.expanduser(section.kubeconfig))
     pod = {name: value for name in _POD_FIELDS if (value := getattr(section, name))}
     if section.nodes:
         label = node_label(section.namespace, str(draft.sections.get("name")))
@@ -176,10 +178,10 @@ def _bundles(draft: Draft, section: KubernetesSection, *, bundled: bool) -> None
     if section.bundles and not bundled:
         draft.refuse("bundle-not-bundled", at, "bundles", "them only with engine: bundled, and no image", key=True)
     for index, bundle in enumerate(section.bundles):
-        if not (path := local_path(draft, bundle)).is_file():
+        if not os.path.isfile(path := local_path(draft, bundle)):
             build = f"shardwright bundle build --with-shell --arch ARCH --output {shlex.quote(str(path))}"
-            hint = f"correct the path, or build it: {build}"
-            draft.refuse("bundle-missing", (*at, index), f"no file {path}", "a bundle", hint)
+            found, hint = absence(path, f"correct the path, or build it: {build}")
+            draft.refuse("bundle-missing", (*at, index), found, "a bundle", hint)
 
 
 def _memory(draft: Draft, section: KubernetesSection) -> None:

@@ -8,6 +8,7 @@ from shardwright.engines import owner, tables
 from shardwright.engines.known_modules import IN_IMAGES, IN_PACKAGES, KNOWN
 from shardwright.model.server_modules import Module
 from shardwright.spec.draft import Draft
+from shardwright.spec.file_access import ACCESS_HINT, denial
 from shardwright.spec.modules_schema import ModuleSection
 from shardwright.spec.names import nearest, quoted
 from shardwright.spec.security import local_path
@@ -20,6 +21,8 @@ def check(draft: Draft) -> None:
     settings: set[str] = set()
     for index, section in enumerate(_sections(draft)):
         at: Path = ("modules", index)
+        if section.local and (reason := denial(local_path(draft, section.local))):
+            draft.warn("module-file-missing", (*at, "local"), reason, "a file that backups can load", ACCESS_HINT)
         if not section.path and section.name not in KNOWN:
             _refuse_unknown(draft, at, section.name)
             continue

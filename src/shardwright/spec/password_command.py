@@ -15,6 +15,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from shardwright.spec.file_access import start_failure
+
 SECONDS = 60
 MAX_OUTPUT = 4_096
 """Limit for stdout, in bytes."""
@@ -61,7 +63,7 @@ def _run(words: tuple[str, ...], directory: Path, env: Mapping[str, str]) -> byt
             hint = "write each argument as a list item of its own:  [sops, decrypt, password.enc]"
             return Failure(f"a program with blanks in its name: {error.strerror}", hint)
         hint = "install it, or write its path; a relative path starts at the directory of this file"
-        return Failure(f"{program}: {error.strerror}", hint)
+        return Failure(f"{program}: {start_failure(program, error)}", hint)
     with process:
         try:
             output, errors = _collect(process)

@@ -22,6 +22,7 @@ from shardwright.model.secret import Secret
 from shardwright.spec import password_command
 from shardwright.spec.checks import ssh_of
 from shardwright.spec.draft import Draft
+from shardwright.spec.file_access import absence, is_readable_file
 from shardwright.spec.model import Ssh
 from shardwright.spec.regular_files import decoded, read_regular
 from shardwright.spec.schema import EngineSection, KubernetesSection, SshSection
@@ -332,14 +333,15 @@ def _is_tracked(path: FilePath) -> bool:
 
 def _bundle(draft: Draft) -> None:
     engine = draft.get("engine", EngineSection)
-    if engine is not None and engine.bundle and not (path := local_path(draft, engine.bundle)).is_file():
+    if engine is not None and engine.bundle and not os.path.isfile(path := local_path(draft, engine.bundle)):
         hint = f"correct the path, or build it: shardwright bundle build --output {shlex.quote(str(path))}"
         hint += " --product redis" if engine.product == "redis" else ""
-        draft.refuse("bundle-missing", ("engine", "bundle"), f"no file {path}", "a bundle", hint)
+        found, hint = absence(path, hint)
+        draft.refuse("bundle-missing", ("engine", "bundle"), found, "a bundle", hint)
 
 
 def _ssh_files(draft: Draft) -> None:
-    """Missing ssh files only cause a warning: an agent may have the key."""
+    """Missing or unreadable ssh files only cause a warning: an agent may have the key."""
     told: set[tuple[str, str]] = set()
     for index, host in draft.hosts:
         if host.connect == "@local":
@@ -347,14 +349,13 @@ def _ssh_files(draft: Draft) -> None:
         ssh = ssh_of(draft, host)
         for name in ("key", "known_hosts"):
             text = getattr(ssh, name)
-            if not text or (name, text) in told or local_path(draft, text).is_file():
+            if not text or (name, text) in told or is_readable_file(local_path(draft, text)):
                 continue
             told.add((name, text))
             at: Path = ("hosts", index, "ssh", name) if name in host.ssh.model_fields_set else ("ssh", name)
             hint = "" if name == "known_hosts" else "put the key there, or remove the line if an ssh agent has it"
-            draft.warn(
-                f"ssh-{name.replace('_', '-')}-missing", at, f"no file {local_path(draft, text)}", "a file", hint
-            )
+            found, hint = absence(local_path(draft, text), hint)
+            draft.warn(f"ssh-{name.replace('_', '-')}-missing", at, found, "a file", hint)
         if not ssh.strict_host_key and ("strict", "") not in told:
             told.add(("strict", ""))
             hint = "another machine could pretend to be a host, and receive the password"

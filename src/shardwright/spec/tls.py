@@ -10,6 +10,7 @@ from shardwright.model.secret import Secret
 from shardwright.spec import mappings
 from shardwright.spec.checks import ports_of
 from shardwright.spec.draft import Draft
+from shardwright.spec.file_access import may_exist
 from shardwright.spec.regular_files import read_regular
 from shardwright.spec.schema import KubernetesSection
 from shardwright.spec.security import is_given, local_path, read_password
@@ -129,7 +130,7 @@ def _own_directory(draft: Draft, file_name: str) -> Path:
     if file_name == "cluster.yml":
         return shared
     own = draft.directory / f"{OWN}-{cluster if file_name == mappings.NAME else Path(file_name).stem}"
-    return shared if not own.exists() and _is_ca_of(shared / "ca.crt", cluster) else own
+    return shared if not may_exist(own) and _is_ca_of(shared / "ca.crt", cluster) else own
 
 
 def _is_ca_of(path: Path, cluster: str) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from shardwright.model.progress import Progress, reporting
 from shardwright.model.server_modules import Module
 from shardwright.model.wording import count
 from shardwright.ports import Transport
+from shardwright.spec.file_access import ACCESS_HINT, denial
 
 
 def check_backup(source: SetReader, progress: Progress, server: Path | None = None, modules: Sequence[str] = ()) -> int:
@@ -49,8 +51,10 @@ def _check_shard(source: SetReader, shard: ShardSnapshot, program: Path, modules
 
 
 def _module(text: str) -> Module:
-    file, *arguments = [text] if Path(text).is_file() else text.split() or [""]
-    if not Path(file).is_file():
+    file, *arguments = [text] if os.path.isfile(text) else text.split() or [""]
+    if reason := denial(file):
+        raise PlanError("option-refused", f"the module can't be read: {reason}", hint=ACCESS_HINT)
+    if not os.path.isfile(file):
         raise PlanError("option-refused", f"the module {file!r} is no file", hint="name the .so file on this machine")
     return Module(str(Path(file).absolute()), arguments=tuple(arguments))
 

@@ -151,7 +151,7 @@ def recorded_drill(spec: ClusterSpec, place: Place) -> Iterator[Measured]:
 
 def _is_same(place: Place, scheduled: Place) -> bool:
     if isinstance(place, Path) and isinstance(scheduled, Path):
-        return place.is_dir() and place.resolve() == scheduled.resolve()
+        return os.path.isdir(place) and place.resolve() == scheduled.resolve()
     return isinstance(place, Remote) and place / "." == scheduled / "."  # with a slash at the end, or without
 
 

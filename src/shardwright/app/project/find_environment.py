@@ -9,6 +9,7 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
+from shardwright.spec.file_access import ACCESS_HINT, denial
 from shardwright.spec.names import nearest
 
 PLACE = Path("inventories")
@@ -22,18 +23,26 @@ def environment_names() -> list[str]:
 
 
 def _file(environment: str) -> Path | None:
+    return next(filter(os.path.isfile, _candidates(environment)), None)
+
+
+def _candidates(environment: str) -> tuple[Path, ...]:
     given = Path(environment)
-    return next(filter(Path.is_file, (given, given / "cluster.yml", PLACE / environment / "cluster.yml")), None)
+    return given, given / "cluster.yml", PLACE / environment / "cluster.yml"
 
 
 def find_environment(environment: str) -> Path:
     """Return the cluster.yml of an environment: a name under inventories/, a directory, or the file itself.
 
     Raises:
-        SpecError: ``spec-missing``, with the environments that exist.
+        SpecError: ``spec-missing``, with the environments that exist; or ``spec-unreadable``.
     """
     if path := _file(environment):
         return path
+    for candidate in _candidates(environment):
+        if reason := denial(candidate):
+            problem = Problem("spec-unreadable", "", reason, "a YAML file that can be read", ACCESS_HINT)
+            raise SpecError([problem], file=str(candidate))
     given = Path(environment)
     wanted, hint = suggest(environment)
     sought = given if given.suffix in (".yml", ".yaml") else PLACE / environment / "cluster.yml"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,6 +15,7 @@ from shardwright.errors import PlanError, Problem, SpecError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.secrets import secret_fields
+from shardwright.spec.file_access import may_exist
 from shardwright.spec.model import KubernetesSpec
 from shardwright.spec.spec_text import spec_text
 from shardwright.spec.yaml_lines import read_yaml
@@ -46,7 +48,7 @@ def identity_of(file: Path) -> Identity:
         raise PlanError("kubernetes-only", text, hint="for hosts, let a CI job deploy on a schedule")
     section = data["kubernetes"] if isinstance(data.get("kubernetes"), dict) else {}
     namespace, path, context = (str(section.get(name) or "") for name in ("namespace", "kubeconfig", "context"))
-    kubeconfig = str(file.absolute().parent / Path(path).expanduser()) if path else ""
+    kubeconfig = str(file.absolute().parent / os.path.expanduser(path)) if path else ""
     return Identity(data["name"], namespace, kubeconfig, context)
 
 
@@ -98,7 +100,7 @@ class Inputs:
             return environment
         if tls.secret:
             self._read_secret(None, tls.secret)
-        if tls.ca_key or Path(tls.own, "ca.crt").exists():
+        if tls.ca_key or may_exist(Path(tls.own, "ca.crt")):
             return environment
         return replace(environment, spec=replace(environment.spec, tls=replace(tls, own=str(self._scratch))))
 

@@ -39,6 +39,7 @@ from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.login_errors import failed_login
+from shardwright.spec.file_access import absence, is_readable_file
 from shardwright.spec.model import HostSpec
 
 Hosts = list[tuple[str, dict[str, Any]]]
@@ -88,6 +89,7 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
             _refuse_several_local(loaded, specs)
             if line is None or not line.is_limited:
                 _refuse_missing_keys(loaded, specs)
+            logins = {host.name: ssh_data(host) for host in specs}
     except ShardwrightError as error:
         error.reword(spelling())
         show_error(error, sys.stderr)
@@ -100,7 +102,7 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
                 _after_init(state, lambda: _check_early(state, line))
         _LOADED[state].clusters.append((loaded, names))
     origin = {"shardwright_spec": str(loaded.path)}
-    hosts = [(names[host.name], {"shardwright_host": host.name, **origin, **ssh_data(host)}) for host in specs]
+    hosts = [(names[host.name], {"shardwright_host": host.name, **origin, **logins[host.name]}) for host in specs]
     return {loaded.spec.name: hosts or [("@local", {"shardwright_host": "", **origin})]}
 
 
@@ -304,11 +306,18 @@ def _refuse_several_local(loaded: Environment, hosts: tuple[HostSpec, ...]) -> N
 
 
 def _refuse_missing_keys(loaded: Environment, hosts: tuple[HostSpec, ...]) -> None:
-    """Refuse a key file that is missing: pyinfra fails on it, although ssh would work without it.
+    """Refuse a key file that is missing or unreadable: pyinfra fails on it, although ssh would work without it.
 
     Raises:
         SpecError: ``ssh-key-missing``.
     """
     keys = {host.ssh.key for host in hosts if host.connect != "@local" and host.ssh.key}
-    if not all(Path(key).is_file() for key in keys):
-        raise SpecError([p for p in loaded.warnings if p.code == "ssh-key-missing"], file=loaded.name)
+    unreadable = sorted(key for key in keys if not is_readable_file(key))
+    if not unreadable:
+        return
+    problems = [warning for warning in loaded.warnings if warning.code == "ssh-key-missing"]
+    if not problems:  # the spec does not warn of the keys of Kubernetes nodes
+        for key in unreadable:
+            found, hint = absence(key, "put the key there, or remove the line if an ssh agent has it")
+            problems.append(Problem("ssh-key-missing", "ssh.key", found, "a file", hint))
+    raise SpecError(problems, file=loaded.name)

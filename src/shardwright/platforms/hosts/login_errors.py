@@ -7,6 +7,7 @@ from typing import Any
 
 from shardwright.errors import ObservationError
 from shardwright.platforms.hosts.script_errors import host_error
+from shardwright.spec.file_access import ACCESS_HINT, denial
 from shardwright.spec.model import HostSpec
 from shardwright.spec.ssh_key import has_passphrase
 
@@ -33,6 +34,10 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
     jump = _JUMP.search(words)
     if _CHANGED.search(words):
         return host_key_changed(host, jump=jump[1] if jump else "")
+    # If the client has failed on a file of this machine, the usual hints about the host would mislead.
+    for file in (host.ssh.config, host.ssh.known_hosts, key):
+        if file and file in words and (reason := denial(file)):
+            return host_error("host-unreachable", host, f"the login needs {reason}", hint=ACCESS_HINT)
     if unknown := _UNKNOWN.search(words):
         known_hosts = _known_hosts(host)
         whose = f"its jump host {jump[1]}" if jump else unknown[1] or "it"

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
 from shardwright.platforms.hosts.bundle.manifest import MANIFEST, BundledFile, Manifest
+from shardwright.spec.file_access import ACCESS_HINT, denial
 
 _MAX_MANIFEST = 2**20
 _MAX_TOTAL = 2**29
@@ -106,6 +107,9 @@ def _opened(path: Path) -> Iterator[tuple[gzip.GzipFile, Iterator[tuple[tarfile.
     except FileNotFoundError:
         raise _refused(path, "bundle-unreadable", "no such file", "a gzipped tar") from None
     except _READ_ERRORS as error:
+        if reason := denial(path):
+            problem = Problem("bundle-unreadable", "engine.bundle", reason, "a bundle", ACCESS_HINT)
+            raise SpecError([problem], file=str(path)) from None
         raise _refused(path, "bundle-unreadable", f"{type(error).__name__}: {error}", "a gzipped tar") from None
 
 

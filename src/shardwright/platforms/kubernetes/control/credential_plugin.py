@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from shardwright.report.output import echo
+from shardwright.spec.file_access import start_failure
 
 SECONDS = 60.0
 INTERACTIVE_SECONDS = 300.0
@@ -120,7 +121,7 @@ def _run(words: Sequence[str], variables: Mapping[str, str], interactive: bool, 
         )
     except OSError as error:
         hint = " ".join(install_hint.split()) or "install it, or correct the command in the kubeconfig"
-        raise PluginFailure(f"command {program} can't be started: {error.strerror}", hint) from None
+        raise PluginFailure(f"command {program} can't be started: {start_failure(words[0], error)}", hint) from None
     printed = _Printed([*_secrets(words, variables)])
     with process:
         try:

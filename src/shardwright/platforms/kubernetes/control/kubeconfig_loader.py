@@ -31,6 +31,7 @@ from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control import credential_plugin, oidc
 from shardwright.platforms.kubernetes.control.http_proxy import is_url, proxy_of
 from shardwright.platforms.kubernetes.control.kubeconfig import Login, trusting
+from shardwright.spec.file_access import ACCESS_HINT, denial
 
 ACCOUNT = Path(SERVICE_TOKEN_FILENAME).parent
 TOKEN_FILE_SECONDS = 60.0
@@ -71,13 +72,16 @@ class _Settings:
 def load(kubeconfig: str, context: str, *, again: bool = False) -> Login:
     """See `kubeconfig.login`. With `again`, a plugin is run even if its last credentials have not expired."""
     usual = [path for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path] or [_USUAL]
-    paths = [Path(path).expanduser().absolute() for path in ([kubeconfig] if kubeconfig else usual)]
+    paths = [Path(os.path.expanduser(path)).absolute() for path in ([kubeconfig] if kubeconfig else usual)]
     with _loading:
         files = _Files(paths)
         if files.paths:
             return _of_context(files, kubeconfig, context, again)
     if not kubeconfig and not context and (ACCOUNT / "token").is_file():
         return _of_pod()
+    for path in paths:
+        if reason := denial(path):
+            raise ObservationError("kubeconfig-missing", f"the kubeconfig can't be read: {reason}", hint=ACCESS_HINT)
     places = ", ".join(f"{path} (it is empty)" if os.path.isfile(path) else str(path) for path in paths)
     hint = "set KUBECONFIG, or kubernetes.kubeconfig in cluster.yml"
     raise ObservationError("kubeconfig-missing", f"no kubeconfig at {places}", hint=hint)

@@ -15,6 +15,7 @@ from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.reconciler_status import create
 from shardwright.platforms.kubernetes.control.secrets import secret_fields
 from shardwright.platforms.kubernetes.manifests import tls_secret
+from shardwright.spec.file_access import may_exist
 from shardwright.spec.model import ClusterSpec
 
 
@@ -67,4 +68,4 @@ def store_new_ca(api: Api, spec: ClusterSpec) -> None:
 
 def _needs_stored_ca(spec: ClusterSpec) -> bool:
     tls = spec.tls
-    return tls is not None and not (tls.secret or tls.ca_key or Path(tls.own, "ca.crt").exists())
+    return tls is not None and not (tls.secret or tls.ca_key or may_exist(Path(tls.own, "ca.crt")))
