@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from tests.kit.aside import garble, keys_in, put_back, sets_of
 from tests.kit.crash_cluster import EVERYSEC, SNAPSHOTS, Cluster, cluster
+from tests.kit.privileges import MOUNT, skip_unless_root_may
 from tests.kit.releases import releases
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
@@ -180,7 +181,7 @@ def test_sets_stay_within_their_limit_but_not_while_the_server_is_held(tmp_path:
 
 
 @LONG
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a small disk")
+@skip_unless_root_may(MOUNT)
 def test_a_set_makes_room_for_a_rewrite(tmp_path: Path) -> None:
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
         made.write(0, 20_000)

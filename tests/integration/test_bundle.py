@@ -31,6 +31,7 @@ import pytest
 import redis
 from tests.kit.environments import SHARDWRIGHT
 from tests.kit.ports import block
+from tests.kit.privileges import MOUNT, may
 
 from shardwright.app.engine_image import build_image
 from shardwright.errors import ApplyError, SpecError
@@ -433,8 +434,8 @@ def test_a_debian_bundles_server_uses_no_library_of_the_host(process: tuple[int,
 
 def test_a_debian_bundle_runs_where_there_is_no_libc_at_all(installed: Site) -> None:
     """In a root that has nothing but the bundle, as on a host of another libc."""
-    if os.geteuid() != 0 or shutil.which("unshare") is None:
-        pytest.skip("needs root and unshare, for a root directory of its own")
+    if not may(MOUNT):
+        pytest.skip("it needs a root that may mount, for a root directory of its own")
     root = installed.directory / "bare"
     inside = root / str(installed.target).lstrip("/")
     shutil.copytree(installed.target, inside, symlinks=True)
@@ -450,8 +451,8 @@ def test_a_debian_bundle_runs_where_there_is_no_libc_at_all(installed: Site) -> 
 def test_an_image_holds_all_that_its_server_and_its_shell_need(
     kind: str, request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:
-    if os.geteuid() != 0 or shutil.which("busybox") is None:
-        pytest.skip("needs root, for a root directory of its own, and busybox for the image's shell")
+    if not may(MOUNT) or shutil.which("busybox") is None:
+        pytest.skip("it needs a root that may mount, and busybox for the image's shell")
     bundle: Path = request.getfixturevalue(kind)
     built = build_image([bundle])
     assert build_image([bundle]).digest == built.digest

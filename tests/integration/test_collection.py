@@ -202,8 +202,13 @@ def test_tags_are_the_names_of_the_roles(place: Path) -> None:
     assert "TASK TAGS: [always, cluster, host, storage]" in listed
 
 
-def test_the_checkouts_own_inventories_are_inventories() -> None:
-    environ = {"PATH": f"{BIN}:/usr/bin:/bin", "HOME": "/", "LC_ALL": "C.UTF-8", "SHARDWRIGHT_PASSWORD": SECRET}
+def test_the_checkouts_own_inventories_are_inventories(tmp_path: Path) -> None:
+    environ = {
+        "PATH": f"{BIN}:/usr/bin:/bin",
+        "HOME": str(tmp_path),
+        "LC_ALL": "C.UTF-8",
+        "SHARDWRIGHT_PASSWORD": SECRET,
+    }
     words = [str(BIN / "ansible-inventory"), "-i", "inventories/lab", "--list"]
     done = subprocess.run(words, cwd=ROOT, env=environ, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr

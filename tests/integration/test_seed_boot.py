@@ -19,6 +19,7 @@ from tests.kit.backups import PASSWORD, Site, engine, fill_in, program, run
 from tests.kit.clusters import lab
 from tests.kit.environments import CANARY, Result, client
 from tests.kit.local_cluster import Local, read_until
+from tests.kit.privileges import MOUNT, skip_unless_root_may
 from tests.kit.waiting import wait_for
 
 from shardwright.platforms.hosts.state.preflight import LEAST_FREE_KIB
@@ -256,7 +257,7 @@ def test_a_server_that_restarts_fails_the_proof(backups: Backups, local: Local) 
 
 
 @pytest.mark.long
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a small disk")
+@skip_unless_root_may(MOUNT)
 def test_keys_are_copied_if_a_disk_has_no_room_for_a_snapshot(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0, "persistence: {aof: false, save: []}")
     with backups.site.clients() as source:

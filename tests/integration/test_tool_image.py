@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -15,6 +14,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from tests.kit.environments import ROOT, SHARDWRIGHT
+from tests.kit.privileges import CHROOT, needs_root
 from tests.kit.tool_image import LAYERS
 
 from shardwright.frontends.cli import main
@@ -47,8 +47,6 @@ class Unpacked:
 
     def run(self, *words: str, **variables: str) -> subprocess.CompletedProcess[str]:
         """Run a program as a user that the image does not know."""
-        if os.geteuid():
-            pytest.skip("chroot needs root")
         line = [shutil.which("chroot"), "--userspec=1000650000:0", self.root, *words]
         return subprocess.run(line, env=self.variables | variables, capture_output=True, text=True, timeout=120)
 
@@ -71,6 +69,7 @@ def image(tmp_path_factory: pytest.TempPathFactory):
     shutil.rmtree(root)
 
 
+@needs_root(CHROOT)
 def test_any_user_runs_it_without_compiling_a_module(image: Unpacked) -> None:
     done = image.run(*image.settings["Entrypoint"], "schema", PYTHONVERBOSE="1")
     assert "engine" in json.loads(done.stdout)["properties"], done.stderr[-2000:]
@@ -79,6 +78,7 @@ def test_any_user_runs_it_without_compiling_a_module(image: Unpacked) -> None:
     assert [file for file in loaded if not file.endswith(".pyc")] == []
 
 
+@needs_root(CHROOT)
 def test_it_has_the_pages_the_engine_of_drills_and_added_programs(image: Unpacked) -> None:
     assert "kind: Role" in image.run("shardwright", "explain", "kubernetes-role").stdout
     assert "GNU findutils" in image.run("find", "--version").stdout

@@ -20,6 +20,7 @@ import pytest
 import redis
 from tests.kit.blueprint_site import Site, connect, hash_without_passwords, site
 from tests.kit.ports import fixed_ports
+from tests.kit.privileges import OTHER_PROCESSES, may
 from tests.kit.specs import NASTY, SPECS, blueprint_of
 from tests.kit.waiting import wait_for
 
@@ -700,8 +701,8 @@ def test_a_port_of_another_host_is_refused_before_anything_is_done(ready: Site) 
 @pytest.fixture
 def rooted() -> Iterator[Site]:
     """As on a host without a service manager: root deploys, the servers run as another user."""
-    if os.geteuid() != 0:
-        pytest.skip("needs root: the servers run as another user")
+    if not may(OTHER_PROCESSES):
+        pytest.skip(f"it needs a root that may {OTHER_PROCESSES}")
     root = Path(tempfile.mkdtemp(prefix="shardwright-units-"))
     root.chmod(0o755)
     made = site(root, 22020, NASTY)

@@ -16,6 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from tests.kit.privileges import MOUNT, needs_root
 
 from shardwright.app.environment import Environment
 from shardwright.model.endpoint import Endpoint
@@ -227,8 +228,8 @@ def hurried(script: str) -> str:
 @contextmanager
 def dead_mount(target: Path) -> Iterator[None]:
     """A file system whose server never answers, as NFS has when its server is gone: whoever looks at it hangs."""
-    if os.geteuid() != 0 or not os.access("/dev/fuse", os.R_OK | os.W_OK):
-        pytest.skip("needs root and /dev/fuse")
+    if not os.access("/dev/fuse", os.R_OK | os.W_OK):
+        pytest.skip("it needs /dev/fuse")
     libc = ctypes.CDLL(None, use_errno=True)
     fuse = os.open("/dev/fuse", os.O_RDWR)
     try:
@@ -243,6 +244,7 @@ def dead_mount(target: Path) -> Iterator[None]:
         os.close(fuse)
 
 
+@needs_root(MOUNT)
 def test_a_dead_mount_is_named_in_time_and_nothing_is_done(environment: Environment, tmp_path: Path) -> None:
     """The data directories lie on it; everything else answers. The script's deadlines are shortened, not its ways."""
     dead = tmp_path / "base" / "data"
@@ -262,11 +264,11 @@ def test_a_dead_mount_is_named_in_time_and_nothing_is_done(environment: Environm
     assert f"timeout 5 df {dead}" in error.hint
 
 
+@needs_root(MOUNT)
 def test_an_engine_on_a_mount_without_execution_is_said_to_be_there(tmp_path: Path) -> None:
     base = tmp_path / "base"
     base.mkdir()
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", str(base)], check=False).returncode:
-        pytest.skip("needs root, to mount")
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", str(base)], check=True)
     try:
         made = blueprint(base, 23090)
         server = Path(made.engine.server)

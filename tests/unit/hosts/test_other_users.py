@@ -19,6 +19,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
+from tests.kit.privileges import OTHER_PROCESSES, OTHER_USERS, needs_root, skip_unless_root_may
 from tests.unit.hosts.test_change_script import carried_out, change, sh
 from tests.unit.hosts.test_host_look import blueprint as small_blueprint
 
@@ -33,7 +34,7 @@ from shardwright.platforms.hosts.takeover import script as takeover
 
 __all__ = ["sh"]
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: gives files and processes to another user")
+pytestmark = [pytest.mark.root, skip_unless_root_may(OTHER_USERS)]
 
 NOBODY = pwd.getpwnam("nobody")
 UID, GID = NOBODY.pw_uid, NOBODY.pw_gid
@@ -154,6 +155,7 @@ def inspect(host: Host, server: Path, uid: int = UID, gid: int = GID, directory:
 
 
 @pytest.mark.parametrize("uid", [UID, 0], ids=["their process", "a process of root"])
+@needs_root(OTHER_PROCESSES)
 def test_the_program_of_another_user_runs_as_that_user(host: Host, server: Path, uid: int) -> None:
     (host.theirs / ".shardwright-node").write_text("shardwright other h1 7000\n")
     process = inspect(host, server, uid)
@@ -161,6 +163,7 @@ def test_the_program_of_another_user_runs_as_that_user(host: Host, server: Path,
     assert process.mark == "shardwright other h1 7000"
 
 
+@needs_root(OTHER_PROCESSES)
 def test_a_program_does_not_run_if_root_cannot_become_its_user(host: Host, server: Path) -> None:
     (host.programs / "setpriv").unlink(missing_ok=True)
     (host.programs / "setpriv").symlink_to(shutil.which("false"))
@@ -169,11 +172,13 @@ def test_a_program_does_not_run_if_root_cannot_become_its_user(host: Host, serve
 
 
 @pytest.mark.parametrize("uid", [UID, 0], ids=["their process", "a process of root"])
+@needs_root(OTHER_PROCESSES)
 def test_the_mark_of_a_process_is_not_a_file_of_root(host: Host, server: Path, uid: int) -> None:
     their_link(host.theirs / ".shardwright-node", host.private)
     assert inspect(host, server, uid).mark == ""
 
 
+@needs_root(OTHER_PROCESSES)
 def test_the_name_of_a_directory_adds_no_fact(host: Host, server: Path) -> None:
     directory = host.theirs / "a\ndrill\tb"
     directory.mkdir()

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from tests.kit.blueprint_site import Site, site
+from tests.kit.privileges import OTHER_PROCESSES, OTHER_USERS, needs_root, skip_unless_root_may
 from tests.kit.waiting import wait_for
 from tests.unit.hosts.test_change_script import sh
 from tests.unit.hosts.test_other_users import GID, PRIVATE, UID, Host, give, host, look, their_link, with_library
@@ -29,7 +30,7 @@ from shardwright.platforms.hosts.state.parse import parse
 
 __all__ = ["host", "sh"]
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: gives files and processes to another user")
+pytestmark = [pytest.mark.root, skip_unless_root_may(OTHER_USERS)]
 
 PORT, USER = "23090", "daemon"
 """The servers' user needs a group of its name, which `nobody` lacks on Debian."""
@@ -150,6 +151,7 @@ def test_a_list_of_nodes_that_the_server_may_not_read_is_not_called_damaged(serv
 
 @pytest.mark.parametrize("owner", ["root", USER])
 @pytest.mark.parametrize("sender", ["stop", "drill", "remount"])
+@needs_root(OTHER_PROCESSES)
 def test_a_pidfile_ends_only_a_process_of_the_servers_user(servers: Servers, sender: str, owner: str) -> None:
     host = servers.host
     with waiting_in(servers.data, host.base, owner) as process:

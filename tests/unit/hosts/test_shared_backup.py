@@ -7,13 +7,14 @@ import shlex
 from pathlib import Path
 
 import pytest
+from tests.kit.privileges import OTHER_USERS, skip_unless_root_may
 from tests.unit.hosts.test_change_script import sh
 from tests.unit.hosts.test_other_users import PRIVATE, UID, Host, give, host
 
 from shardwright.platforms.hosts.state.host_questions import script_text
 
 __all__ = ["host", "sh"]
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: gives files to another user")
+pytestmark = [pytest.mark.root, skip_unless_root_may(OTHER_USERS)]
 CONTENT = "REDIS0011".ljust(len(PRIVATE), "x")
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import platform
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
 from tests.kit.local_shell import local_shell
+from tests.kit.privileges import OTHER_USERS, needs_root
 
 from shardwright.app.engine_image import build_image, node_image
 from shardwright.errors import ShardwrightError
@@ -108,7 +108,7 @@ def test_a_second_bundle_needs_another_architecture_the_same_version_and_a_shell
     assert refused.value.code == code
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give directories to user 999")
+@needs_root(OTHER_USERS)
 def test_directories_are_created_once_and_old_data_goes_to_no_other_pod(tmp_path: Path) -> None:
     def make(path: Path, pod: str = "") -> tuple[str, ...]:
         return make_directories({NODES[0]: [StaticVolume("v", NODES[0], str(path), pod)]}, local_shell())

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import os
 import re
 import subprocess
 import sys
@@ -13,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.kit import sample_reports as samples
+from tests.kit.privileges import MOUNT, needs_root
 
 from shardwright.errors import ApplyError
 from shardwright.report.ledger import append, check_writable
@@ -139,10 +139,7 @@ def full_disk(size: str) -> list[str]:
     ]
 
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounts a file system of its own: needs root")
-
-
-@needs_root
+@needs_root(MOUNT)
 def test_a_full_disk_is_found_before_anything_is_deployed(tmp_path: Path) -> None:
     code = (
         "import sys; from pathlib import Path; from shardwright.report.ledger import check_writable\n"
@@ -158,7 +155,7 @@ def test_a_full_disk_is_found_before_anything_is_deployed(tmp_path: Path) -> Non
     assert second == "['.gitignore']"
 
 
-@needs_root
+@needs_root(MOUNT)
 def test_a_disk_that_fills_in_the_middle_of_a_line_leaves_the_ledger_as_it_was(tmp_path: Path) -> None:
     code = (
         "import sys; from pathlib import Path; from dataclasses import replace\n"
