@@ -401,23 +401,26 @@ def test_a_host_keeps_only_whole_copies(site: Site, tmp_path: Path, monkeypatch:
     (tmp_path / "cluster.yml").write_text(f"{spec}storage: [{{use: backup, path: {there}}}]\n")
     kept = [there / "source-20200102T000000Z-0000", there / "source-2-20200101T000000Z-0000"]
     damaged, noted, archived = (there / f"source-{day}T000000Z-0000" for day in (20200103, 20191231, 20191230))
-    for old in (*kept, there / "source-20200101T000000Z-0000", damaged, noted, tmp_path / "archive"):
+    manifest = json.loads((backed_up(site, tmp_path / "sets") / "manifest.json").read_text())
+    foreign = [there / f"source-{day}T000000Z-0000" for day in (20200104, 20191229)]
+    for old in (*kept, *foreign, there / "source-20200101T000000Z-0000", damaged, noted, tmp_path / "archive"):
         old.mkdir(parents=True)
-        (old / "manifest.json").write_text('{\n  "file": "shard-1.rdb",\n')
+        digest = "0" * 16 if old in foreign else manifest["deployment"]["digest"]
+        (old / "manifest.json").write_text(f'{{\n  "file": "shard-1.rdb",\n  "digest": "{digest}",\n')
         (old / "shard-1.rdb").write_text("" if old == damaged else "REDIS")
     (noted / "notes.txt").touch()
     archived.symlink_to(tmp_path / "archive")
-    kept += [damaged, noted, archived]
+    kept += [damaged, noted, archived, *foreign]
     words = ("backup", str(tmp_path), "--to", str(tmp_path / "sets"), "--keep", "2", *engine(), "--copy-to")
     assert_refused(run(*words, str(there), "--via", "nowhere"), "one of: here")
     assert_refused(run(*words, str(tmp_path), "--via", "here"), "use: backup")
     assert_refused(run(*words, "restic:rest:https://me:secret@vault/", "--via", "here"), "has a password")
     done = run(*words, str(there), "--via", "here")
     assert done.exit_code == 0, done.output
-    (folder,) = (tmp_path / "sets").iterdir()
+    folder = max((tmp_path / "sets").iterdir())
     program("diff", "-r", folder, there / folder.name)
     assert {*there.iterdir()} == {*kept, there / folder.name}
-    assert [len([*old.iterdir()]) for old in kept] == [2, 2, 2, 1, 2]
+    assert [len([*old.iterdir()]) for old in kept] == [2, 2, 2, 1, 2, 2, 2]
 
     monkeypatch.setattr(copy_backup, "archive", lambda files: archive(f for f in files if f.name != "shard-2.rdb"))
     torn = run(*words, str(there), "--via", "here")

@@ -135,6 +135,23 @@ def test_backups_are_kept_listed_checked_and_restored_there(site: Site, target: 
 
 
 @pytest.mark.long
+@BOTH
+def test_backups_of_another_deployment_stay_there_and_are_not_restored(site: Site, target: Target) -> None:
+    folder = backed_up(site, Path("local"))
+    foreign = [dated(folder, year) for year in (2000, 2999)]
+    for copy in foreign:
+        manifest = json.loads((copy / "manifest.json").read_text())
+        manifest["deployment"]["servers"] = {"here:6379": "elsewhere:6379"}
+        (copy / "manifest.json").write_text(json.dumps(manifest))
+        target.put(copy)
+    target.put(folder)
+    own, _ = back_up(target.place, "--keep", "1")
+    assert target.names() == {own, *(copy.name for copy in foreign)}
+    site.clients().flushall()
+    assert f"60 keys of {own}" in succeeds(*RESTORE, ".", "--from", target.place).stdout
+
+
+@pytest.mark.long
 @RCLONE_FIRST
 def test_a_schedule_is_watched_there_and_a_torn_backup_fails_its_drill(site: Site, target: Target) -> None:
     with Path("cluster.yml").open("a") as spec:

@@ -18,6 +18,7 @@ from tests.kit.stale_readers import stale_readers
 from tests.kit.waiting import wait_for
 
 from shardwright.app.backup.chosen_set import chosen_set
+from shardwright.app.backup.owner import owner_of
 from shardwright.app.deploy import Deploy
 from shardwright.app.environment import load
 from shardwright.app.front_end import FrontEnd
@@ -67,7 +68,8 @@ def restore(site: Site, *allow: str, backups: bool = True, errors: Collection[st
         deploy = Deploy(session)
         if backups:
             of_lost = replace(request, into=Into.LOST_SHARDS)
-            chosen = chosen_set(here / "sets" / folder, session.environment.spec.name, of_lost, session.progress)
+            owner = owner_of(session.environment, session.platform)
+            chosen = chosen_set(here / "sets" / folder, owner, of_lost, session.progress)
             source, _ = session.resources.enter_context(chosen)
             deploy = LostShardsDeploy(session, source=source)
         report = run_stages(session, [lambda _: deploy.apply()]).report

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import re
 import secrets
 import subprocess
 from collections.abc import Iterator
@@ -75,8 +76,9 @@ def test_new_pods_get_a_backup_and_no_client_sees_half_of_it(source: Pods, targe
         process.kill()
     expect(target, 4, "[restore-unfinished]", "deploy")
     assert not logs_in(target.address(), 6379, CANARY)
-    expect(target, 0, "300 keys of saved-", "restore", "--from", "sets")
+    output = expect(target, 0, "300 keys of saved-", "restore", "--from", "sets")
     assert has_all_keys(target)
+    assert re.search(rf"that of namespace {source.space} in Kubernetes cluster [0-9a-f]{{12}} is used", output), output
 
 
 @pytest.mark.long
@@ -177,7 +179,8 @@ def test_a_cron_job_makes_a_backup_that_its_drill_and_a_restore_accept(source: P
     source.kubectl("apply", f"--filename={project / 'jobs'}")
 
     assert "backed up 300 keys" in run_job(source, "saved-backup")
-    assert "300 keys" in run_job(source, "saved-drill")
+    log = run_job(source, "saved-drill")
+    assert ("300 keys" in log, "[backup-of-another]" in log) == (True, False), log
     volume = source.kubectl("get", "pvc", "saved-backup", "--output=jsonpath={.spec.volumeName}")
     (sets,) = (found for node in source.lab.nodes for found in node.home.glob(f"*/{volume}"))
     expect(target, 0, "300 keys of saved-", "restore", "--from", str(sets))

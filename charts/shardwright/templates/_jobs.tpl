@@ -75,13 +75,16 @@ app.kubernetes.io/component: backup
 {{- $values := .root.Values -}}
 {{- $own := $values.backups | default dict -}}
 {{- $result := dict "name" "SHARDWRIGHT_JOB_RESULT" "value" "/dev/termination-log" -}}
+{{- /* It tells this release's backups from those of other Kubernetes clusters. A drill can't ask the API server. */ -}}
+{{- $rootCa := dict "configMapKeyRef" (dict "name" "kube-root-ca.crt" "key" "ca.crt" "optional" true) -}}
+{{- $authority := dict "name" "SHARDWRIGHT_KUBERNETES_CA" "valueFrom" $rootCa -}}
 {{- $mounts := list (dict "name" "spec" "mountPath" "/etc/shardwright" "readOnly" true) (dict "name" .tmp "mountPath" "/tmp") -}}
 name: {{ .name }}
 image: {{ quote $values.image }}
 imagePullPolicy: {{ $values.imagePullPolicy }}
 command: {{ toJson .command }}
 workingDir: /tmp
-env: {{ concat (list $result) ($values.env | default list) ($own.env | default list) | toJson }}
+env: {{ concat (list $result $authority) ($values.env | default list) ($own.env | default list) | toJson }}
 {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}
 envFrom: {{ toJson . }}
 {{- end }}

@@ -15,6 +15,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count
+from shardwright.platforms.platform import Platform
 
 if TYPE_CHECKING:
     from shardwright.app.backup.last_with_data import BackupWithData
@@ -25,6 +26,7 @@ class RestoreHints:
     """The hints of one run. `reports` is its directory of reports; `allowed` are its consents."""
 
     environment: Environment
+    platform: Platform
     reports: Path
     allowed: Collection[str] = ()
 
@@ -36,9 +38,13 @@ class RestoreHints:
         if not places:
             return None
         from shardwright.app.backup.last_with_data import last_with_data  # most runs don't need its imports
+        from shardwright.app.backup.owner import owner_of
 
-        name = self.environment.spec.name
-        backups = [backup for place in places if (backup := last_with_data(place, name, slots, fewest=fewest))]
+        try:
+            owner = owner_of(self.environment, self.platform)
+        except ShardwrightError:  # a hint is useful without a backup, too
+            return None
+        backups = [backup for place in places if (backup := last_with_data(place, owner, slots, fewest=fewest))]
         return max(backups, key=lambda backup: (backup.keys >= fewest, backup.made), default=None)
 
     def for_served(self, slots: SlotSet, backup: BackupWithData | None, *, empty: bool) -> str:
@@ -77,7 +83,7 @@ class RestoreHints:
 
 def hints_of(session: Session) -> RestoreHints:
     """The hints for the environment and the options of a run."""
-    return RestoreHints(session.environment, session.request.reports, session.request.allow)
+    return RestoreHints(session.environment, session.platform, session.request.reports, session.request.allow)
 
 
 def _offer(backup: BackupWithData | None, slots: SlotSet) -> str:

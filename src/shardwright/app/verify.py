@@ -16,9 +16,10 @@ def verify(session: Session) -> None:
     """
     spec = session.environment.spec
     if spec.backup is not None:
+        from shardwright.app.backup.owner import owner_of
         from shardwright.app.backup.recovery import recovery_findings  # rarely needed
 
-        session.found += recovery_findings(spec.name, spec.backup)
+        session.found += recovery_findings(owner_of(session.environment, session.platform), spec.backup)
     session.find_servers()
     with session.context() as context:
         findings = (*session.findings(), *unfinished_findings(session, context.transport))

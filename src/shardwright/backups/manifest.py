@@ -11,6 +11,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from shardwright.model.backup import BackupSet, ShardSnapshot, SnapshotCheck, SnapshotCounts
+from shardwright.model.backup_owner import Owner
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import SlotSet
 
@@ -53,6 +54,8 @@ def to_json(backup: BackupSet) -> str:
         "users": list(backup.users),
         "files": dict(backup.files),
     }
+    if backup.owner is not None:
+        fields["deployment"] = owner_fields(backup.owner)
     if backup.partial:
         fields["missing_shards"] = list(backup.missing_shards)
     if backup.modules:
@@ -85,6 +88,7 @@ def from_json(text: str) -> BackupSet:
             missing_shards=tuple(map(str, fields.get("missing_shards", ()))) if found != FORMAT else (),
             modules=tuple(map(_module, fields.get("modules", ()))),
             indexes=int(fields.get("search_indexes", 0)),
+            owner=read_owner(fields["cluster"], fields.get("deployment")),
         )
         for file in backup.files:
             _require_name(file)
@@ -93,6 +97,25 @@ def from_json(text: str) -> BackupSet:
     if backup.missing_slots and not (backup.partial and backup.shards):
         raise ValueError(f"no shard holds the slots {backup.missing_slots}")
     return backup
+
+
+def owner_fields(owner: Owner) -> dict[str, Any]:
+    """Return the stored form of a deployment. The digest is for `receive_set.sh`, which can't compare the rest."""
+    return {
+        "digest": owner.digest,
+        "servers": dict(owner.servers),
+        "hosts_file": owner.file,
+        "namespace": owner.namespace,
+        "kubernetes": owner.kubernetes,
+    }
+
+
+def read_owner(cluster: str, fields: Mapping[str, Any] | None) -> Owner | None:
+    """Read the result of `owner_fields`. Raises `KeyError`, `TypeError` or `ValueError` for anything else."""
+    if fields is None:
+        return None
+    servers = {str(seat): str(address) for seat, address in dict(fields["servers"]).items()}
+    return Owner(cluster, servers, str(fields["hosts_file"]), str(fields["namespace"]), str(fields["kubernetes"]))
 
 
 def note_to_json(shard: ShardSnapshot, basis: str) -> str:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from math import ceil
 
 from shardwright.model.backup import BackupSet, ShardSnapshot
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, cluster_of, time_of
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -25,11 +26,13 @@ class ListedSet:
         folder: where it is.
         backup: its manifest; None if the set can't be restored.
         has_manifest: false if the backup was interrupted, or is still running.
+        owner: the deployment that its manifest names, also if the set is torn.
     """
 
     folder: Place
     backup: BackupSet | None
     has_manifest: bool = True
+    owner: Owner | None = None
 
     def is_whole_of(self, cluster: str) -> bool:
         """Return whether it has all shards of `cluster`."""

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from shardwright.model.backup_owner import Owner
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.slots import ALL_SLOTS, SlotSet
@@ -172,6 +173,7 @@ class BackupSet:
         missing_shards: the names of the shards that were down.
         modules: the modules that the servers had loaded.
         indexes: the largest number of search indexes on a server. These are in the snapshots, but are no keys.
+        owner: the deployment that it belongs to; None in sets of version 0.4 and earlier.
     """
 
     name: str
@@ -187,6 +189,7 @@ class BackupSet:
     missing_shards: tuple[str, ...] = ()
     modules: tuple[ModuleState, ...] = ()
     indexes: int = 0
+    owner: Owner | None = None
 
     @property
     def partial(self) -> bool:

@@ -16,6 +16,8 @@ from shardwright.model.masking import hide
 PROGRAMS = ("restic", "rclone")
 PARTIAL = "-partial"
 """Ends the name of a set that lacks shards, so that no pattern for whole sets matches it."""
+TIME_FORMAT = "%Y%m%dT%H%M%SZ"
+"""Of the time in the name of a set, in UTC."""
 _SET_NAME = re.compile(rf"(?P<cluster>.+)-(?P<time>\d{{8}}T\d{{6}}Z)-[0-9a-f]{{4}}({PARTIAL})?")
 _PASSWORD = re.compile(r"(://(?!(?:localhost|[^/:]*\.[^/:]*):\d{1,5}/[^:]*$)[^/:]*:)(.+)(?=@)", re.DOTALL)
 """It may have any character, also if the program then fails to read it. A host, a port and a path are no login."""

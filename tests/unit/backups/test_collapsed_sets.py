@@ -12,6 +12,7 @@ from shardwright.app.parse_request import parse_request
 from shardwright.backups.control.store import open_store
 from shardwright.backups.retention import expired_sets
 from shardwright.errors import PlanError
+from shardwright.model.backup_owner import Owner
 from shardwright.model.progress import no_progress
 from shardwright.model.run import Command
 
@@ -24,7 +25,7 @@ def write_sets(directory: Path, *sets: tuple[int, int, int]) -> list[Path]:
 
 def choose(place: Path, command: Command = Command.RESTORE, **options: object) -> tuple[Path, list[str]]:
     request = parse_request(command, {"from_backup": place, **options})
-    with chosen_set(place, "cache", request, no_progress) as (source, findings):
+    with chosen_set(place, Owner("cache"), request, no_progress) as (source, findings):
         return Path(str(source.folder)), [finding.message for finding in findings]
 
 

@@ -17,6 +17,7 @@ from shardwright.app.backup.recovery import observe
 from shardwright.app.backup.schedule import scheduled_arguments
 from shardwright.errors import ObservationError
 from shardwright.frontends.cli import main
+from shardwright.model.backup_owner import Owner
 
 SPEC = (
     'name: cache\nengine: bundled\nspread: none\nhosts: [{name: a, address: "::1", connect: "@local", instances: 6}]\n'
@@ -83,13 +84,16 @@ def test_wrong_values_are_rejected() -> None:
 def test_a_directory_that_hangs_does_not_hang_verify() -> None:
     os.mkfifo("cache.drill.json")
     with pytest.raises(ObservationError, match="gave no answer"):
-        observe("cache", Path.cwd(), seconds=0.1)
+        observe(Owner("cache"), Path.cwd(), seconds=0.1)
     Path("cache.drill.json").write_text("")
 
 
 def test_a_drill_has_failed_when_it_is_killed_and_not_while_it_runs() -> None:
+    Path("cluster.yml").write_text(SPEC)
     drill = (
-        "from shardwright.app.backup.recovery import Path, _running\nwith _running('cache', Path()): input('runs\\n')"
+        "from shardwright.app.backup.recovery import Path, _running\n"
+        "from shardwright.app.backup.schedule import owner_without_session, read\n"
+        "with _running(owner_without_session(read(Path('cluster.yml'))), Path()): input('runs\\n')"
     )
     with subprocess.Popen([sys.executable, "-c", drill], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None

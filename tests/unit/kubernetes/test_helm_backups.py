@@ -98,7 +98,7 @@ def test_commands_leave_what_they_found_or_their_error(tmp_path):
     environment_in(tmp_path, backup={"to": "sets"})
 
     def result():
-        variables = os.environ | {"SHARDWRIGHT_JOB_RESULT": str(tmp_path / "result")}
+        variables = os.environ | {"SHARDWRIGHT_JOB_RESULT": str(tmp_path / "result"), "SHARDWRIGHT_KUBERNETES_CA": "CA"}
         subprocess.run([SHARDWRIGHT, "backup", "metrics", tmp_path], env=variables, capture_output=True, timeout=120)
         return read_result((tmp_path / "result").read_text())
 

@@ -18,6 +18,7 @@ from shardwright.app.backup.known_places import known_places, note_place
 from shardwright.app.missing_keys import with_missing_keys
 from shardwright.app.request import Request
 from shardwright.app.session import Session
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Remote
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_reconciler
@@ -86,6 +87,19 @@ def test_each_run_warns_of_a_collapse_and_names_the_backup_before_it(there: ApiS
         assert (finding.code, finding.severity, finding.subject) == ("keys-missing", "warning", "shard-2")
         assert finding.hint.endswith(f"--from {full} --shard shard-2")
     assert len(writes(there)) == 2  # else the reconciler would write in each of its runs
+
+
+def test_the_backup_of_another_namespace_or_kubernetes_is_not_named(there: ApiServer, tmp_path: Path) -> None:
+    root_ca = {"metadata": {"name": "kube-root-ca.crt"}, "data": {"ca.crt": "abc\n"}}
+    there.objects["/api/v1/namespaces/pods/configmaps/kube-root-ca.crt"] = root_ca
+    digest, folders = "ba7816bf8f01", []
+    for day, (namespace, kubernetes) in enumerate((("pods", digest), ("staging", digest), ("pods", "other")), start=1):
+        owner = Owner("cache", namespace=namespace, kubernetes=kubernetes)
+        folders.append(write_set(tmp_path / "sets", day, (100, 200, 300), owner=owner))
+    note_place(environment(), tmp_path, tmp_path / "sets")
+    findings(there, Command.DEPLOY, (100, 200, 300), tmp_path)
+    (finding,) = findings(there, Command.STATUS, (100, 3, 300), tmp_path)
+    assert f"--from {folders[0]} " in finding.hint
 
 
 def test_only_a_removal_with_the_data_deletes_it(there: ApiServer, tmp_path: Path) -> None:

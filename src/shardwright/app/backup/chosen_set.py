@@ -12,6 +12,7 @@ from pathlib import Path
 from shardwright.app.request import Into, Request
 from shardwright.backups.control.set_reader import SetReader, open_set
 from shardwright.backups.control.store import Store, newest_set, open_store
+from shardwright.backups.ownership import candidates, likely_own, newest_of_each
 from shardwright.backups.retention import (
     ListedSet,
     before_collapse,
@@ -24,29 +25,30 @@ from shardwright.backups.retention import (
     torn_finding,
 )
 from shardwright.errors import PlanError
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, Remote, cluster_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Progress, no_progress, reporting
-from shardwright.model.report import Finding
+from shardwright.model.report import Finding, Severity
 from shardwright.model.run import Command
 from shardwright.model.wording import count
 
 
 @contextmanager
 def chosen_set(
-    place: Place, cluster: str, request: Request, progress: Progress, *, defer: bool = False
+    place: Place, owner: Owner, request: Request, progress: Progress, *, defer: bool = False
 ) -> Iterator[tuple[SetReader, list[Finding]]]:
-    """Provide the set at `place`, or else the newest whole set of `cluster` there; and findings about the others.
+    """Provide the set at `place`, or else the one of `candidates` there; and findings about the others.
 
     For `defer`, see `open_set`. A remote set is always checked at once.
 
     Raises:
-        ShardwrightError: ``backup-incomplete``: there is none; ``backup-partial``; ``backup-keys-collapsed``; or see
-            `Store` and `open_set`.
+        ShardwrightError: ``backup-incomplete``: there is none; ``backup-partial``; ``backup-keys-collapsed``;
+            ``backup-ambiguous``; or see `Store` and `open_set`.
     """
     store = open_store(place)
-    name, findings = ("", []) if store.is_set() else _newest(store, place, cluster, request)
+    name, findings = ("", []) if store.is_set() else _newest(store, place, owner, request)
     with _fetched(store, place, name, progress) as files:
         defer = defer and isinstance(place, Path)
         source = open_set(place / name, files, request.identity, request.signers, request.allow, defer=defer)
@@ -64,25 +66,68 @@ def named_set(folder: Place, identity: Path | None, signers: Path | None, progre
         yield open_set(folder, files, identity, signers)
 
 
-def _newest(store: Store, place: Place, cluster: str, request: Request) -> tuple[str, list[Finding]]:
-    newest, newer = newest_set(store, cluster)
-    if newest is None or newest.backup is None:
-        text = f"{place} holds no complete backup of {cluster}"
-        hint = f"see what is there: shardwright backup list {_with_sets(place)}"
-        raise PlanError("backup-incomplete", text, hint=hint)
+def _newest(store: Store, place: Place, owner: Owner, request: Request) -> tuple[str, list[Finding]]:
+    newest = _only_candidate(store, place, owner, request)
+    assert newest.backup is not None
+    _, newer = newest_set(_same_deployment(store, newest), owner.cluster)
     torn = [torn_finding(one.folder, newest.backup) for one in newer if one.backup is None]
     partial = [partial_finding(one.folder, one.backup, newest.backup) for one in newer if one.backup is not None]
     _refuse_collapsed(store, newest, request)
     compares = isinstance(place, Path) and not request.shard  # a remote takes one call for each manifest
     shrunk = _shrunk(store, newest) if compares else []
-    return newest.folder.name, [*torn[:1], *partial[:1], *shrunk[:1]]
+    return newest.folder.name, [*torn[:1], *partial[:1], *shrunk[:1], *_of_another(store, newest, owner)]
+
+
+def _only_candidate(store: Store, place: Place, owner: Owner, request: Request) -> ListedSet:
+    found = candidates(store.newest_first(owner.cluster), owner)
+    if not found:
+        text = f"{place} holds no complete backup of {owner.cluster}"
+        hint = f"see what is there: shardwright backup list {_with_sets(place)}"
+        raise PlanError("backup-incomplete", text, hint=hint)
+    if request.command is Command.BACKUP_DRILL:
+        # A drill harms nothing, and nobody is there to answer. It tests the set that `verify` reports.
+        own = list(likely_own(found, owner))
+        if own and len(newest_of_each(own)) <= 1:
+            return own[0]
+    if len(found) == 1:
+        return found[0]
+    text = f"can't tell which backup of {owner.cluster} you want for {owner}: {'; or '.join(map(_described, found))}"
+    hint = f"name its folder (in a deploy: as from_backup): {_command(request, Path('FOLDER'))}"
+    raise PlanError("backup-ambiguous", text, hint=hint)
+
+
+def _described(listed: ListedSet) -> str:
+    assert listed.backup is not None
+    whose = listed.owner or f"a deployment with {listed.backup.shards[0].node}"
+    return f"{listed.folder} with {count(listed.backup.keys, 'key')} of {whose}"
+
+
+def _of_another(store: Store, chosen: ListedSet, owner: Owner) -> Iterator[Finding]:
+    """Say so if the set of another deployment is chosen, or is newer."""
+    newest, _ = newest_set(store.newest_first(owner.cluster), owner.cluster)
+    hint = "to use another backup, name its folder"
+    if chosen.owner is not None and not owner.matches(chosen.owner):
+        text = f"there is no backup of {owner}, so that of {chosen.owner} is used: {chosen.folder.name}"
+        yield Finding("backup-of-another", Severity.WARNING, owner.cluster, text, hint)
+    elif newest is not None and newest.folder != chosen.folder:
+        text = f"this deployment's own {chosen.folder.name} is used, not the newer {_described(newest)}"
+        yield Finding("backup-of-another", Severity.INFO, owner.cluster, text, hint)
+
+
+def _same_deployment(store: Store, chosen: ListedSet) -> Iterator[ListedSet]:
+    """The sets that may have the same owner as `chosen`, the newest first."""
+    assert chosen.backup is not None
+    sets = store.newest_first(chosen.backup.cluster)
+    if chosen.owner is None:
+        return (listed for listed in sets if listed.owner is None or listed.backup is None or listed.backup.partial)
+    return likely_own(sets, chosen.owner)
 
 
 def _earlier(store: Store, newest: ListedSet) -> Iterator[ListedSet]:
     """The whole sets before `newest`, the newest first."""
     assert newest.backup is not None
     cluster = newest.backup.cluster
-    whole = (listed for listed in store.newest_first(cluster) if listed.is_whole_of(cluster))
+    whole = (listed for listed in _same_deployment(store, newest) if listed.is_whole_of(cluster))
     return islice(dropwhile(lambda listed: listed.folder != newest.folder, whole), 1, None)
 
 

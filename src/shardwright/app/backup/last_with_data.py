@@ -9,9 +9,11 @@ import shlex
 from dataclasses import dataclass, field
 
 from shardwright.backups.control.store import Store, read_within
+from shardwright.backups.ownership import likely_own
 from shardwright.backups.retention import keys_in
 from shardwright.errors import ShardwrightError
 from shardwright.model.backup import BackupSet
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place
 from shardwright.model.key_record import KeyCount
 from shardwright.model.slots import ALL_SLOTS, SlotSet
@@ -41,9 +43,9 @@ class BackupWithData:
 
 
 def last_with_data(
-    place: Place, cluster: str, slots: SlotSet = ALL_SLOTS, seconds: float = SECONDS, *, fewest: int = 1
+    place: Place, owner: Owner, slots: SlotSet = ALL_SLOTS, seconds: float = SECONDS, *, fewest: int = 1
 ) -> BackupWithData | None:
-    """Return the newest complete backup in `place` with keys in `slots`.
+    """Return the newest complete backup of `owner` in `place` with keys in `slots`.
 
     An older one with at least `fewest` keys wins over one with fewer. Returns None if there is no backup with keys, or
     the place can't be read within `seconds`.
@@ -51,9 +53,9 @@ def last_with_data(
 
     def search(store: Store) -> BackupWithData | None:
         newest = None
-        for listed in store.newest_first(cluster):
+        for listed in likely_own(store.newest_first(owner.cluster), owner):
             backup = listed.backup
-            if backup is not None and listed.is_whole_of(cluster) and (keys := keys_in(backup, slots)):
+            if backup is not None and listed.is_whole_of(owner.cluster) and (keys := keys_in(backup, slots)):
                 if keys >= fewest:
                     return _with_data(backup, listed.folder, slots)
                 newest = newest or _with_data(backup, listed.folder, slots)

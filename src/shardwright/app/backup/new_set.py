@@ -24,6 +24,7 @@ from shardwright.app.backup.data_access import (
     without_differing_replicas,
 )
 from shardwright.app.backup.local_engine import LocalEngine
+from shardwright.app.backup.owner import owner_of
 from shardwright.app.backup.side_by_side import SideBySide
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import (
@@ -41,7 +42,7 @@ from shardwright.engines import Version
 from shardwright.errors import ApplyError, PlanError
 from shardwright.imports.mark import READ_MARK, mark_in
 from shardwright.model.backup import BackupSet, CopyShard, ShardSnapshot, SnapshotCheck
-from shardwright.model.backup_place import PARTIAL, Place, Remote
+from shardwright.model.backup_place import PARTIAL, TIME_FORMAT, Place, Remote
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import reporting
 from shardwright.model.report import Finding, Severity
@@ -113,16 +114,17 @@ def save_set(session: Session, context: RunContext, sources: Sources, place: Pla
     Raises:
         ShardwrightError: a server refused, slots kept moving, or a file can't be written.
     """
-    request, cluster = session.request, session.environment.spec.name
+    request, owner = session.request, owner_of(session.environment, session.platform)
+    name = owner.set_name(run_metadata.now().strftime(TIME_FORMAT))
     directory = place if isinstance(place, Path) else Path(tempfile.gettempdir())
-    resumed = interrupted_set(directory, cluster) if request.resume else None
-    folder = resumed or create_set(directory, f"{cluster}-{session.run_id}", shared=bool(request.group))
+    resumed = interrupted_set(directory, owner) if request.resume else None
+    folder = resumed or create_set(directory, name, shared=bool(request.group))
     writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
     try:
         writer.check()
         with ExitStack() as held:
             copying = _Copying(session, context, writer, LocalEngine(request.server, held))
-            backup = copying.copy_all(sources)
+            backup = replace(copying.copy_all(sources), owner=owner)
             _, engine = copying.engine.get()
         _let_second_pass(backup, context.clock)
         context.require_lock()

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import shlex
 from itertools import islice
 
 from shardwright.app.session import Session
 from shardwright.backups.control.store import open_store
+from shardwright.backups.ownership import likely_own, may_delete
 from shardwright.backups.retention import ListedSet, before_collapse, collapse_finding, expired_sets
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.model.backup import BackupSet, SnapshotCheck
-from shardwright.model.backup_place import Place
+from shardwright.model.backup_place import Place, time_of
 from shardwright.model.progress import reporting
+from shardwright.model.wording import count
 
 
 class OldSets:
-    """The other sets of a cluster in one place, listed once. Without `keep`, only the previous one matters.
+    """The other sets of a deployment in one place, listed once. Without `keep`, only the previous one matters.
 
     A place may take backups without showing them. That is no error: nothing is compared or deleted there.
     A partial backup is compared with no other, and replaces none. Nor does one that may be damaged unnoticed.
@@ -26,6 +29,8 @@ class OldSets:
 
     def __init__(self, session: Session, place: Place, newest: BackupSet, keep: int | None) -> None:
         self._session, self._place, self._newest = session, place, newest
+        assert newest.owner is not None
+        self._owner = newest.owner
         self._store = open_store(place, progress=session.progress)
         self.keep = None if newest.partial or newest.checked is SnapshotCheck.TRANSFER else keep
         self._rows = [] if newest.partial else self._list()
@@ -35,7 +40,7 @@ class OldSets:
     def _list(self) -> list[ListedSet]:
         cluster, name = self._newest.cluster, self._newest.name
         try:
-            rows = self._store.newest_first(cluster)
+            rows = likely_own(self._store.newest_first(cluster), self._owner)
             if self.keep is None:
                 return list(islice((one for one in rows if one.is_whole_of(cluster) and one.folder.name != name), 1))
             return list(rows)
@@ -44,6 +49,16 @@ class OldSets:
                 self._session.warn(f"no old backup was deleted: {error.message} [{error.code}]")
             self.keep = None
             return []
+
+    @property
+    def owner_digests(self) -> set[str]:
+        """The digests that the deployment has had in these sets."""
+        return {self._owner.digest, *(listed.owner.digest for listed in self._own if listed.owner is not None)}
+
+    @property
+    def _own(self) -> list[ListedSet]:
+        now = time_of(self._newest.name)
+        return [listed for listed in self._others if may_delete(self._owner, listed, now)]
 
     def warn_of_collapse(self) -> None:
         """Name each set that is spared."""
@@ -65,10 +80,25 @@ class OldSets:
             text = f"{self._place / newest.name} is not whole after it was written, so no old backup was deleted"
             hint = f"see the backups there: shardwright backup list {self._place}"
             raise ApplyError("backup-not-deleted", text, hint=hint)
-        expired = expired_sets(newest, self._others, self.keep)
+        self._report_others(self.keep)
+        expired = expired_sets(newest, self._own, self.keep)
         if not expired:
             return
         names = [listed.folder.name for listed in expired]
         self._session.steps.add(*(f"delete {listed.folder}" for listed in expired))
         with reporting(self._session.progress, f"delete old backups in {self._place}", ", ".join(names)):
             self._store.delete(names)
+
+    def _report_others(self, keep: int) -> None:
+        """Say why the place has more than `keep` sets of this name. Otherwise it could fill up unnoticed."""
+        cluster, own = self._newest.cluster, self._own
+        due = [one for one in expired_sets(self._newest, self._others, keep) if one.backup and one not in own]
+        if due:
+            text = f"kept {count(len(due), 'old backup')} that may belong to another deployment named {cluster}"
+            hint = f"if you no longer need the oldest: shardwright backup delete {shlex.quote(str(due[0].folder))}"
+            self._session.warn(f"{text} [backup-ambiguous]\n  hint: {hint}")
+        known = {listed.folder for listed in self._rows}
+        whole = [listed for listed in self._store.newest_first(cluster) if listed.is_whole_of(cluster)]
+        if foreign := [listed for listed in whole if listed.folder not in known]:
+            text = f"kept {count(len(foreign), 'backup')} of other deployments named {cluster} in {self._place}"
+            self._session.notes.append(text)

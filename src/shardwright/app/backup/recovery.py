@@ -21,9 +21,12 @@ from shardwright.backups import recovery
 from shardwright.backups.control.backup_directory import writing
 from shardwright.backups.control.remote_stores import remote_store
 from shardwright.backups.control.store import Store, newest_set, open_store, read_within
+from shardwright.backups.manifest import owner_fields, read_owner
+from shardwright.backups.ownership import likely_own
 from shardwright.backups.recovery import DrillRecord, RecoveryState
 from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.model.backup import BackupSet
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, Remote
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.report.files import write_atomically
@@ -35,17 +38,18 @@ SECONDS = 20.0
 """Limit for reading the directory. On a hard NFS mount, a read waits as long as the file server is down."""
 
 
-def recovery_findings(cluster: str, schedule: BackupSchedule) -> tuple[Finding, ...]:
+def recovery_findings(owner: Owner, schedule: BackupSchedule) -> tuple[Finding, ...]:
     """Return the findings of `verify` about backups and drills. A directory that can't be read is a warning."""
     try:
-        return recovery.findings(observe(cluster, schedule.place), schedule, time.time())
+        return recovery.findings(observe(owner, schedule.place), schedule, time.time())
     except (ObservationError, PlanError) as error:
         hint = "make the first backup; or verify on a machine that has this directory, as the user who backs up"
-        return (Finding(error.code, Severity.WARNING, cluster, f"backups were not checked: {error.message}", hint),)
+        text = f"backups were not checked: {error.message}"
+        return (Finding(error.code, Severity.WARNING, owner.cluster, text, hint),)
 
 
-def observe(cluster: str, directory: Place, seconds: float = SECONDS) -> RecoveryState:
-    """Read the newest backup and the last drill of a cluster. Reads manifests, but no snapshots.
+def observe(owner: Owner, directory: Place, seconds: float = SECONDS) -> RecoveryState:
+    """Read the newest backup and the last drill of a deployment. Reads manifests, but no snapshots.
 
     Raises:
         ObservationError: ``backups-unreadable``, also if there is no answer within `seconds`.
@@ -53,12 +57,12 @@ def observe(cluster: str, directory: Place, seconds: float = SECONDS) -> Recover
     """
 
     def read(store: Store) -> RecoveryState:
-        newest, _ = newest_set(store, cluster)
+        newest, _ = newest_set(likely_own(store.newest_first(owner.cluster), owner), owner.cluster)
         point, name = (_began(newest.backup), newest.backup.name) if newest and newest.backup else (0, "")
-        drill = _read_drill(cluster, store)
-        if not drill.failure and isinstance(directory, Path) and _killed_drills(cluster, directory):
+        drill = _read_drill(owner, store)
+        if not drill.failure and isinstance(directory, Path) and _killed_drills(owner, directory):
             drill = replace(drill, failure="it was killed, perhaps for lack of memory, or its machine went down")
-        return RecoveryState(cluster, name, point, drill)
+        return RecoveryState(owner.cluster, name, point, drill)
 
     return read_within(directory, seconds, read)
 
@@ -69,38 +73,60 @@ def _began(backup: BackupSet) -> float:
     return datetime.fromisoformat(named[0] if named else backup.made).timestamp()
 
 
-def _read_drill(cluster: str, store: Store) -> DrillRecord:
-    name = f"{cluster}.drill.json"
+def _read_drill(owner: Owner, store: Store) -> DrillRecord:
     try:
-        found = json.loads(store.read_record(name))
-        return DrillRecord(float(found["ended"]), float(found["seconds"]), int(found["keys"]), str(found["failure"]))
-    except FileNotFoundError:
-        return DrillRecord()
+        drills = _read_drills(owner.cluster, store)
     except (OSError, ValueError, TypeError, KeyError) as error:
-        return DrillRecord(failure=f"its record {name} can't be read ({error})")
+        return DrillRecord(failure=f"its record {owner.cluster}.drill.json can't be read ({error})")
+    for whose, drill in drills:
+        if whose is None or owner.matches(whose):
+            return drill
+    return DrillRecord()
 
 
-def _killed_drills(cluster: str, directory: Path) -> list[Path]:
+def _read_drills(cluster: str, store: Store) -> list[tuple[Owner | None, DrillRecord]]:
+    """The last drill of each deployment with this name, the latest first. Version 0.4 has one, without an owner."""
+    try:
+        latest = dict(json.loads(store.read_record(f"{cluster}.drill.json")))
+    except FileNotFoundError:
+        return []
+    drills = []
+    for found in (latest, *latest.get("others", ())):
+        drill = DrillRecord(float(found["ended"]), float(found["seconds"]), int(found["keys"]), str(found["failure"]))
+        drills.append((read_owner(cluster, found.get("deployment")), drill))
+    return drills
+
+
+def _killed_drills(owner: Owner, directory: Path) -> list[Path]:
     """The files of `_running` whose process is gone."""
     found = []
-    for path in directory.glob(f".{cluster}.drill-*"):
+    for path in directory.glob(f".{owner.cluster}.drill-*"):
         with suppress(OSError), path.open("rb") as file:
             fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            found += [path] if file.read(1) else []
+            if _is_marker_of(owner, file.read()):
+                found.append(path)
     return found
 
 
+def _is_marker_of(owner: Owner, content: bytes) -> bool:
+    try:
+        whose = read_owner(owner.cluster, json.loads(content))
+    except (ValueError, TypeError, KeyError):  # its drill has ended, or is one of version 0.4
+        return bool(content)
+    return whose is None or owner.matches(whose)
+
+
 @contextmanager
-def _running(cluster: str, directory: Path) -> Iterator[None]:
+def _running(owner: Owner, directory: Path) -> Iterator[None]:
     """Lock and fill a marker file, and empty it afterwards. A drill that is killed leaves it with content, unlocked."""
-    killed, path = _killed_drills(cluster, directory), directory / f".{cluster}.drill-{secrets.token_hex(4)}"
+    killed, path = _killed_drills(owner, directory), directory / f".{owner.cluster}.drill-{secrets.token_hex(4)}"
     with writing(directory):
         file = path.open("xb", buffering=0)
     try:
         with writing(directory):
             path.chmod(0o644)
             fcntl.lockf(file, fcntl.LOCK_EX)  # readers hold it only for one read
-            file.write(b"running\n")
+            file.write(json.dumps(owner_fields(owner)).encode())
             os.fsync(file.fileno())
         yield
     finally:
@@ -122,7 +148,7 @@ class Measured:
 
 
 @contextmanager
-def recorded_drill(spec: ClusterSpec, place: Place) -> Iterator[Measured]:
+def recorded_drill(spec: ClusterSpec, owner: Owner, place: Place) -> Iterator[Measured]:
     """Record how the drill in this context ends, if `place` is where the scheduled backups are.
 
     Only a directory also shows that a drill was killed.
@@ -134,19 +160,19 @@ def recorded_drill(spec: ClusterSpec, place: Place) -> Iterator[Measured]:
     if spec.backup is None or not _is_same(place, spec.backup.place):
         yield measured
         return
-    last = _read_drill(spec.name, open_store(place))
+    last = _read_drill(owner, open_store(place))
     try:
-        with _running(spec.name, place) if isinstance(place, Path) else nullcontext():
+        with _running(owner, place) if isinstance(place, Path) else nullcontext():
             yield measured
     except BaseException as error:
         why = f"{error.message} [{error.code}]" if isinstance(error, ShardwrightError) else f"it ended with {error!r}"
         with suppress(ShardwrightError):  # the drill's own error matters more
-            _write_drill(spec.name, place, replace(last, failure=why))
+            _write_drill(owner, place, replace(last, failure=why))
         raise
     assert measured.report is not None
     faults = [finding.message for finding in measured.report.findings if finding.severity is Severity.ERROR]
     good = DrillRecord(int(time.time()), round(measured.seconds, 3), measured.keys)
-    _write_drill(spec.name, place, replace(last, failure=faults[0]) if faults else good)
+    _write_drill(owner, place, replace(last, failure=faults[0]) if faults else good)
 
 
 def _is_same(place: Place, scheduled: Place) -> bool:
@@ -155,9 +181,19 @@ def _is_same(place: Place, scheduled: Place) -> bool:
     return isinstance(place, Remote) and place / "." == scheduled / "."  # with a slash at the end, or without
 
 
-def _write_drill(cluster: str, place: Place, drill: DrillRecord) -> None:
+def _drill_fields(owner: Owner, drill: DrillRecord) -> dict[str, object]:
     fields = {"ended": drill.ended, "seconds": drill.seconds, "keys": drill.keys, "failure": drill.failure}
-    name, text = f"{cluster}.drill.json", json_text(fields) + "\n"
+    return {**fields, "deployment": owner_fields(owner)}
+
+
+def _write_drill(owner: Owner, place: Place, drill: DrillRecord) -> None:
+    others = []
+    with suppress(OSError, ValueError, TypeError, KeyError):  # a damaged record is replaced
+        for whose, other in _read_drills(owner.cluster, open_store(place)):
+            if whose is not None and not owner.matches(whose):
+                others.append(_drill_fields(whose, other))
+    fields = {**_drill_fields(owner, drill), "others": others}
+    name, text = f"{owner.cluster}.drill.json", json_text(fields) + "\n"
     if isinstance(place, Remote):
         remote_store(place).write_record(name, text.encode())
         return

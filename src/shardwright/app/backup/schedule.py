@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from shardwright.app.backup.owner import owner_without_session
 from shardwright.app.backup.recovery import observe
 from shardwright.app.environment import Environment, read
 from shardwright.backups.recovery import RecoveryState, metrics
@@ -67,7 +68,7 @@ def _jobs(environment: Environment, place: Path) -> Iterator[dict[str, object]]:
         yield {
             "cluster": environment.spec.name,
             "directory": schedule.directory if isinstance(schedule.place, Path) else "",
-            "place": place,
+            "environment": [str(place), *inventory],
             "job": job,
             "arguments": ["backup", verb, str(place), *inventory],
             "calendar": calendar,
@@ -121,7 +122,7 @@ def state_and_metrics(environment: Environment) -> tuple[RecoveryState, str]:
         ShardwrightError: ``backup-not-scheduled``, ``backups-unreadable``.
     """
     schedule = schedule_of(environment)
-    state = observe(environment.spec.name, schedule.place)
+    state = observe(owner_without_session(environment), schedule.place)
     return state, metrics(state, schedule)
 
 

@@ -48,10 +48,14 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """Which sets stay in a directory of a host: the newest `count` (None: all), and those with the `spared` names."""
+    """Which sets stay in a directory of a host: the newest `count` (None: all), and those with the `spared` names.
+
+    Only sets with one of the `owners`, each an `Owner.digest`, are counted and deleted.
+    """
 
     count: int | None
     spared: Sequence[str]
+    owners: Sequence[str]
 
 
 def read_destination(spec: ClusterSpec, place: str, via: str) -> Destination | None:
@@ -113,6 +117,7 @@ def _through_host(
         "SW_MOUNT": next((m.target for m in spec.mounts if PurePosixPath(to.place).is_relative_to(m.target)), ""),
         "SW_KEEP": str(keep.count or ""),
         "SW_SPARED": "/".join(keep.spared),
+        "SW_OWNERS": "|".join(keep.owners),
         "SW_PROGRAM": to.program,
         "SW_COMMANDS": "\n".join(f"limited {seconds:.0f} {to.program} {line}" for line in lines),
         "SW_UNLOCK": shlex.join(unlock_command(read_remote(to.place))) if to.program == "restic" else "",

@@ -18,6 +18,7 @@ from tempfile import TemporaryDirectory
 from shardwright.adapters.clock import RealClock
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.local_engine import engine_of_program, local_engine, local_modules
+from shardwright.app.backup.owner import owner_without_session
 from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.backup_drill.fit import RebuildForecast, forecast_rebuild
 from shardwright.app.environment import Environment
@@ -79,8 +80,9 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
     Raises:
         ShardwrightError: there is no complete backup, or it can't be restored.
     """
-    chosen = chosen_set(place, environment.spec.name, request, progress)
-    with recorded_drill(environment.spec, place) as measured, chosen as (source, passed_over):
+    owner = owner_without_session(environment)
+    chosen = chosen_set(place, owner, request, progress)
+    with recorded_drill(environment.spec, owner, place) as measured, chosen as (source, passed_over):
         backup = source.backup
         with local_engine(request.server) as program, _throw_away_cluster(program, environment) as made:
 

@@ -9,6 +9,7 @@ import shlex
 from contextlib import closing
 
 from shardwright.adapters import run_metadata
+from shardwright.app.backup.owner import owner_of
 from shardwright.app.restore.source import is_later_backup
 from shardwright.app.session import Session
 from shardwright.app.unfinished_restore import SECONDS, accepts, closed
@@ -52,7 +53,9 @@ def passed_over(session: Session, source: SetReader) -> Finding | None:
         text = f"{name} was {record}, so its data is left as it is"
         return Finding("restored", Severity.INFO, name, text, f"to add the keys that it lacks now: {lacking}")
     if is_later_backup(session, source, record.backup, record.ended):
-        text = f"{name} was {record}, and {backup.name} is a later backup of it, so its data is left as it is"
+        own = backup.owner is None or backup.owner.matches(owner_of(session.environment, session.platform))
+        whose = "it" if own else backup.owner
+        text = f"{name} was {record}, and {backup.name} is a later backup of {whose}, so its data is left as it is"
         return Finding("not-restored", Severity.WARNING, name, text, f"to add the keys that it lacks now: {lacking}")
     wanted = "all its shards" if record.backup == backup.name else backup.name
     text = f"{name} exists already: it was {record}, but not from {wanted}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from shardwright.app.backup.chosen_set import chosen_set
+from shardwright.app.backup.owner import owner_of
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.manifest import ENCRYPTED, SPEC
@@ -20,7 +21,8 @@ def open_backup(session: Session, *, defer: bool = False) -> SetReader:
     """Choose the backup, and check its files. Contacts no host and no server. For the rest, see `chosen_set`."""
     place = session.request.from_backup
     assert place is not None
-    chosen = chosen_set(place, session.environment.spec.name, session.request, session.progress, defer=defer)
+    owner = owner_of(session.environment, session.platform)
+    chosen = chosen_set(place, owner, session.request, session.progress, defer=defer)
     source, findings = session.resources.enter_context(chosen)
     for finding in findings:
         session.warn(f"{finding.message} [{finding.code}]")

@@ -11,9 +11,11 @@ from pathlib import Path
 from typing import BinaryIO
 
 from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set, is_torn
+from shardwright.backups.ownership import is_named_by
 from shardwright.backups.retention import ListedSet
 from shardwright.errors import ApplyError, ObservationError, PlanError
 from shardwright.model.backup import BackupSet
+from shardwright.model.backup_owner import Owner
 from shardwright.model.backup_place import Place, cluster_of
 from shardwright.ports import Clock
 
@@ -159,12 +161,12 @@ def _listed(folder: Path) -> ListedSet:
     for file in (*(shard.file for shard in backup.shards), *backup.files):
         with suppress(OSError):
             sizes[file] = (folder / file).stat().st_size
-    return ListedSet(folder, None if is_torn(backup, sizes) else backup)
+    return ListedSet(folder, None if is_torn(backup, sizes) else backup, owner=backup.owner)
 
 
-def interrupted_set(directory: Path, cluster: str) -> Path | None:
-    """Return the folder of the last set of `cluster`, if that has no manifest."""
-    found = [folder for folder in directory.glob(f"{cluster}-*") if cluster_of(folder.name) == cluster]
+def interrupted_set(directory: Path, owner: Owner) -> Path | None:
+    """Return the folder of the last set of `owner`, if that has no manifest."""
+    found = [folder for folder in directory.glob(f"{owner.cluster}-*") if is_named_by(owner, folder.name)]
     return max(found) if found and not (max(found) / MANIFEST).exists() else None
 
 

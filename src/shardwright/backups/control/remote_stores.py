@@ -88,6 +88,7 @@ class RemoteStore(ABC):
 
     def __init__(self, place: Remote, seconds: float, progress: Progress) -> None:
         self._place, self._seconds, self._progress = place, seconds, progress
+        self._manifests: dict[str, bytes] = {}
         _hide_logins()
 
     def is_set(self) -> bool:
@@ -104,13 +105,14 @@ class RemoteStore(ABC):
         folder, sizes = self._place / name, self._sizes[name]
         if MANIFEST not in sizes:
             return ListedSet(folder, None, has_manifest=False)
-        with self._reading():
-            text = self._read(name, MANIFEST)
+        if name not in self._manifests:
+            with self._reading():
+                self._manifests[name] = self._read(name, MANIFEST)
         try:
-            backup = from_json(text.decode())
+            backup = from_json(self._manifests[name].decode())
         except ValueError:
             return ListedSet(folder, None)
-        return ListedSet(folder, None if is_torn(backup, sizes) else backup)
+        return ListedSet(folder, None if is_torn(backup, sizes) else backup, owner=backup.owner)
 
     @contextmanager
     def fetched(self, name: str) -> Iterator[Path]:

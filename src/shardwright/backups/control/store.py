@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -76,13 +76,13 @@ def read_within(place: Place, seconds: float, read: Callable[[Store], _Result]) 
         raise ObservationError("backups-unreadable", text, hint=hint) from None
 
 
-def newest_set(store: Store, cluster: str) -> tuple[ListedSet | None, list[ListedSet]]:
+def newest_set(sets: Iterable[ListedSet], cluster: str) -> tuple[ListedSet | None, list[ListedSet]]:
     """Return the newest whole set of `cluster`, and the newer ones that are torn or partial, the newest first.
 
     A set without a manifest is not among them, because it may still be running.
     """
     others: list[ListedSet] = []
-    for listed in store.newest_first(cluster):
+    for listed in sets:
         if listed.is_whole_of(cluster):
             return listed, [other for other in others if other.folder.name > listed.folder.name]
         if listed.has_manifest and cluster_of(listed.folder.name) == cluster:
@@ -91,7 +91,7 @@ def newest_set(store: Store, cluster: str) -> tuple[ListedSet | None, list[Liste
 
 
 def delete_backup(folder: Place, progress: Progress = no_progress) -> None:
-    """Delete one set, but not the newest good one of a cluster.
+    """Delete one set, but not the newest good one of a deployment.
 
     Raises:
         ShardwrightError: ``backup-newest``, or see `Store`.
@@ -101,9 +101,12 @@ def delete_backup(folder: Place, progress: Progress = no_progress) -> None:
     index = next((n for n, listed in enumerate(rows) if listed.folder.name == folder.name), None)
     backup = None if index is None else rows[index].backup
     if backup is not None and not backup.partial:
-        newer = (listed for listed in rows[:index] if listed.is_whole_of(backup.cluster))
+        newer = [listed for listed in rows[:index] if listed.is_whole_of(backup.cluster)]
+        if backup.owner is not None:
+            newer = [listed for listed in newer if listed.owner is not None and backup.owner.matches(listed.owner)]
         if not any(_is_good(store, listed) for listed in newer):
             text = f"{backup.cluster} has no newer good backup than {folder}"
+            text += f", which is of {backup.owner}" if backup.owner else ""
             by_hand = f": rm -r {folder}" if isinstance(folder, Path) else f" with {folder.program}"
             raise PlanError("backup-newest", text, hint=f"back up again first; or delete it yourself{by_hand}")
     store.delete([folder.name])

@@ -113,16 +113,20 @@ def list_backups(directory: Place, as_json: bool) -> None:
     if not found:
         echo(f"{directory} has no backups; make one: shardwright backup create ENVIRONMENT --to {directory}", err=True)
     for listed in found:
-        echo(f"{listed.folder}  {_summary(listed)}")
+        owner = f"  of {listed.owner}" if listed.owner else ""
+        echo(f"{listed.folder}  {_summary(listed)}{owner}")
 
 
 def _fields(folder: object, backup: BackupSet | None) -> dict[str, object]:
     """A row of JSON. A partial backup is not complete, so that no script takes it for the newest one."""
+    from shardwright.backups.manifest import owner_fields
+
     path = str(folder)
     if backup is None:
         return {"path": path, "complete": False}
     lack = {"partial": True, "missing_shards": backup.missing_shards} if backup.partial else {}
     contents = {"made": backup.made, "cluster": backup.cluster, "keys": backup.keys, "bytes": backup.size}
+    contents["deployment"] = owner_fields(backup.owner) if backup.owner else None
     return {"path": path, "complete": not backup.partial, "checked": backup.checked.value, **contents, **lack}
 
 

@@ -5,6 +5,7 @@
 # SW_CLUSTER, SW_NAME: the names of the cluster and the set. SW_SUMS: for sha256sum -c. SW_KIB: the set's size.
 # SW_DIRECTORY: the directory for backups. SW_MOUNT: its mount point, or empty. SW_KEEP: how many sets stay, or empty.
 # SW_SPARED: names of older sets that stay, too, with / between them.
+# SW_OWNERS: the digests by which manifests name this deployment, with | between them. All other sets stay.
 # SW_PROGRAM: restic or rclone. SW_COMMANDS: its command lines, for the directory with the set. SELF: other_users.sh and this script.
 # SW_UNLOCK: the arguments with which restic removes stale locks, or empty. SW_LOCK_SECONDS: how long to wait for other locks.
 
@@ -40,6 +41,7 @@ delete_old_sets() { # those that are older than the SW_KEEP newest whole ones
   left=$((SW_KEEP - 1))
   printf '%s\n' "$SW_CLUSTER"-????????T??????Z-???? | sort -r | while read -r old; do
     if [ "$old" = "$SW_NAME" ] || [ -L "$old" ] || [ ! -d "$old" ]; then continue; fi
+    if [ ! -f "$old/manifest.json" ] || ! grep -Eqs "\"digest\": \"($SW_OWNERS)\"" "$old/manifest.json"; then continue; fi
     if [ "$left" -le 0 ]; then
       case /$SW_SPARED/ in */"$old"/*) continue ;; esac
       delete_set "$old" || fail "the copy is in place, but the older $old can't be deleted"
@@ -54,7 +56,7 @@ into_directory() { # as its owner: on NFS, root may be nobody
   owner=$(stat -Lc %U "$SW_DIRECTORY")
   if [ "$(id -u)" = 0 ] && [ "$owner" != root ]; then # without root's other variables
     exec env -i PATH="$PATH" LC_ALL=C SW_CLUSTER="$SW_CLUSTER" SW_NAME="$SW_NAME" SW_SUMS="$SW_SUMS" SW_KIB="$SW_KIB" \
-      SW_DIRECTORY="$SW_DIRECTORY" SW_KEEP="$SW_KEEP" SW_SPARED="$SW_SPARED" su -s /bin/sh -c "$SELF" "$owner"
+      SW_DIRECTORY="$SW_DIRECTORY" SW_KEEP="$SW_KEEP" SW_SPARED="$SW_SPARED" SW_OWNERS="$SW_OWNERS" su -s /bin/sh -c "$SELF" "$owner"
   fi
   enter_folder "$SW_DIRECTORY" || exit 1
   receive . $((SW_KIB + SW_KIB / 10)) "$SW_DIRECTORY"
