@@ -14,6 +14,7 @@ from tests.kit.clusters import client as made_client
 from tests.kit.clusters import lab, port_of
 from tests.kit.environments import CANARY, client
 from tests.kit.hints import advised
+from tests.kit.huge_keys import KINDS, MB, add_elements, growing_at_most
 from tests.kit.local_cluster import claimed
 from tests.kit.ports import block
 from tests.kit.releases import each_release, newest_valkey, release_or_skip
@@ -82,6 +83,9 @@ class Pair:
     def refill(self):
         self.primary.flushall()
         fill(self.primary)
+        self.catch_up()
+
+    def catch_up(self):
         offset = self.primary.info("replication")["master_repl_offset"]
         wait_for(lambda: self.replica.info("replication")["slave_repl_offset"] >= offset, "the replica has all")
 
@@ -123,6 +127,51 @@ def test_each_kind_of_difference_is_named(tmp_path, binary):
             key = next(word for word in damage.split() if word.islower())
             assert pair.compare().message.endswith(f" '{key}' in database 3 {how}"), damage
             pair.refill()
+
+
+def compare_huge(pair, kind, sizes):
+    """The findings of a sample and of a deep comparison, for one key with elements of these sizes."""
+    pair.primary.flushall()
+    add_elements(pair.primary, "huge", kind, sizes)
+    pair.catch_up()
+    with growing_at_most(64 * MB, pair.primary, pair.replica):
+        return pair.compare(deep=False), pair.compare()
+
+
+def test_huge_elements_are_compared_in_pieces_or_reported_as_not_compared(tmp_path):
+    with pair_of(tmp_path, None, None) as pair:
+        sample, deep = compare_huge(pair, "list", [500_000] * 200)
+        assert sample.message.endswith("the values of 1 large key were not compared")
+        assert (deep.code, deep.severity) == ("replica-uncompared", "warning")
+        pair.replica.rpop("huge")
+        assert pair.compare().code == "replica-differs"
+
+        assert compare_huge(pair, "list", [500_000] * 10)[1].code == "replica-equal"
+        pair.replica.lset("huge", 9, "9".ljust(500_000, "y"))
+        assert pair.compare().code == "replica-differs"
+
+
+@pytest.mark.long
+@each_release
+def test_no_shape_of_a_key_makes_a_comparison_take_much_memory(tmp_path, binary):
+    with pair_of(tmp_path, binary, binary) as pair:
+        for kind in KINDS:
+            assert compare_huge(pair, kind, [9] * 300 + [40 * MB] + [9] * 300)[1].code == "replica-uncompared", kind
+            assert compare_huge(pair, kind, [14 * MB])[1].code == "replica-equal", kind
+            assert compare_huge(pair, kind, [60_000] * 200)[1].code == "replica-equal", kind
+        for server in (pair.primary, pair.replica):
+            server.config_set("list-compress-depth", 1)
+        assert compare_huge(pair, "list", [9, 9000, 60 * MB, 9000, 9])[1].code == "replica-uncompared"
+
+
+def test_a_key_that_is_large_on_only_one_server_is_still_compared(tmp_path):
+    with pair_of(tmp_path, None, None) as pair:
+        pair.replica.config_set("list-compress-depth", 1)
+        findings = compare_huge(pair, "list", [2_000] * 200)
+        assert pair.primary.memory_usage("huge", 0) > 10 * pair.replica.memory_usage("huge", 0)
+        assert [finding.code for finding in findings] == ["replicas-match", "replica-equal"]
+        pair.replica.lset("huge", 100, "other")
+        assert pair.compare().code == "replica-differs"
 
 
 def test_a_missing_key_does_not_hide_an_extra_one(tmp_path):

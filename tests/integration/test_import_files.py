@@ -17,6 +17,7 @@ from click.testing import CliRunner
 from tests.kit.ansible_runs import Played
 from tests.kit.environments import CANARY, Environment, Result
 from tests.kit.hints import advised
+from tests.kit.huge_keys import MB, add_elements, growing_at_most
 from tests.kit.importing import LATER, LIBRARY, contents, fill, in_database, old_server, raw, saved
 from tests.kit.local_cluster import Local, claimed
 from tests.kit.releases import NAMES, release_or_skip
@@ -362,6 +363,23 @@ def test_differences_are_found_among_values_that_need_many_calls(cluster: Local,
     words, user = ("import", "--from", file, "--server", bundled_binary()), client(cluster)
     after_the_copy(monkeypatch, lambda: [user.setrange(f"key:{n}", 30_000, "x") for n in (1, 222, 599)])
     says(run(cluster, *words), 5, *(f"'key:{n}' in database 0 has another value" for n in (1, 222, 599)))
+
+
+@pytest.mark.long
+def test_keys_that_are_too_large_to_compare_are_named_and_replaced_only_with_consent(tmp_path: Path) -> None:
+    with old_server(tmp_path, bundled_binary()) as old, single(tmp_path, bundled_binary()) as (environment, server):
+        for kind in ("list", "hash", "stream"):
+            add_elements(old, kind, kind, [500_000] * 50)
+        words = ("import", "--from", saved(old, tmp_path / "dump.rdb"), "--server", bundled_binary())
+        says(run(environment, *words), 0, DONE, "3 keys may hold over 16")
+        server.lset("list", 7, "of a client")
+        with growing_at_most(64 * MB, redis.Redis(port=server.get_connection_kwargs()["port"], password=CANARY)):
+            says(run(environment, *words), 0, "'list' exists with the same type", "nothing to import")
+        assert server.lindex("list", 7) == b"of a client"
+        says(run(environment, *words, "--allow", "overwrites-keys"), 0, DONE)
+        assert server.lindex("list", 7) == old.lindex("list", 7)
+        server.hdel("hash", 7)
+        says(run(environment, *words), 4, "would replace 1 key ('hash')")
 
 
 @pytest.mark.long

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 INFO_SECTIONS = ("replication", "persistence", "keyspace", "memory", "clients", "stats", "commandstats")
 """The sections with these fields. A missing field counts as 0."""
 _KEYS = re.compile(r"keys=(\d{1,18})(?!\d)(?:,expires=(\d{1,18}))?", re.ASCII)
+_FIELD_TTLS = re.compile(r"(subexpiry|keys_with_volatile_items)=[1-9]")
 _CALLS = re.compile(r"calls=(\d{1,18})", re.ASCII)
 _FLUSHES = ("cmdstat_flushall", "cmdstat_flushdb")
 _IDLE = re.compile(r" idle=(\d{1,12}) flags=(\S+) ", re.ASCII)
@@ -115,6 +116,11 @@ class ServerLoad:
         found = (m for m in map(_OUTPUT.search, client_list) if m and int(m[2]))
         outputs = ((kind, int(m[2])) for m in found for flag, kind in _CLASSES.items() if flag in m[1])
         return replace(self, idle=tuple(idle), outputs=tuple(outputs))
+
+
+def has_field_ttls(keyspace: str) -> bool:
+    """Return whether any field of a hash has a time to live, from the text of `INFO keyspace`."""
+    return bool(_FIELD_TTLS.search(keyspace))
 
 
 def clients_at(client_list: Iterable[str], port: int) -> int:

@@ -67,8 +67,7 @@ class CutOver:
         for why in self._unfenced.values():
             session.warn(f"a replica of the source is not fenced, and would take writes after a failover: {why}")
         session.notes.append(f"cut over from {mark.name}: {count(keys, 'key')}, equal in source and target")
-        if opaque := self._copy.opaque:
-            session.notes.append(f"{count(opaque, 'key')} of special types: only their types and TTLs were compared")
+        session.notes.extend(self._copy.coverage)
         if self._copy.has_streams:
             session.notes.append(
                 "not compared, because the source may not replicate them: the delivery counts of stream entries that "

@@ -31,7 +31,7 @@ from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import read_functions
 from shardwright.errors import ApplyError
 from shardwright.imports.control.checks import Checks
-from shardwright.imports.control.compare import Comparison, differing_functions, first_differences
+from shardwright.imports.control.compare import Comparison, coverage_notes, differing_functions, first_differences
 from shardwright.imports.control.copy_keys import Copier, copy_functions
 from shardwright.imports.control.data_directory import rdb_paths
 from shardwright.imports.control.duplicates import KeyNames
@@ -84,7 +84,7 @@ class _FileImport(Job[ImportStep]):
         self._server = ExitStack()
         self._other_writers = OtherWriters(target, mark.source)
         self._keys: dict[str, int] = {}
-        self._opaque = 0
+        self._comparisons: list[Comparison] = []
         self._is_there = False
 
     def close(self) -> None:
@@ -128,8 +128,7 @@ class _FileImport(Job[ImportStep]):
         if self._is_there:
             notes.append(self._nothing_to_import())
             return
-        if self._opaque:
-            notes.append(f"{count(self._opaque, 'key')} of special types: only their types and TTLs were compared")
+        notes.extend(coverage_notes(self._comparisons))
         notes.append(f"imported and compared {self._amount()} ({duration(time.monotonic() - self._began)})")
 
     def _check(self) -> tuple[Hazard, ...]:
@@ -140,7 +139,8 @@ class _FileImport(Job[ImportStep]):
         is_alone = self._is_alone()
         with closing(KeyNames()) as names:
             several = names if len(self._files) > 1 else None
-            self._checks = checks = Checks(self._target, resumed=resumed and is_alone, names=several)
+            keeps = HazardKind.OVERWRITES_KEYS not in session.request.allow
+            self._checks = checks = Checks(self._target, resumed=resumed and is_alone, keeps=keeps, names=several)
             for loadable in self._files:
                 with self._meter.planning(str(LoadFile(loadable))):
                     self._load(loadable)
@@ -189,7 +189,7 @@ class _FileImport(Job[ImportStep]):
     def _compare(self) -> None:
         comparison = Comparison(self._source, self._target)
         self._require_none([*map(described, first_differences([comparison], self._target, NAMED, self._count))])
-        self._opaque += comparison.opaque
+        self._comparisons.append(comparison)
 
     def _count(self, done: int) -> None:
         self._meter.count(done, self._keys[self._source.name])

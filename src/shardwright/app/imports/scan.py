@@ -19,7 +19,13 @@ from shardwright.app.imports.target import open_target, own_mark
 from shardwright.app.job import Job
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError, PlanError
-from shardwright.imports.control.compare import Comparison, differing_functions, extra_keys, first_differences
+from shardwright.imports.control.compare import (
+    Comparison,
+    coverage_notes,
+    differing_functions,
+    extra_keys,
+    first_differences,
+)
 from shardwright.imports.control.follower import described, differs
 from shardwright.imports.control.other_writers import OtherWriters
 from shardwright.imports.control.source import Source
@@ -59,7 +65,8 @@ class _ScanImport(Job[ImportStep]):
     def __init__(self, session: Session, servers: SourceShards, target: Target) -> None:
         self._session, self._servers, self._target, self._url = session, servers, target, servers.access.url
         self._meter = Meter(session, target.context.clock)
-        self._opaque = self._strays = 0
+        self._strays = 0
+        self._coverage: list[str] = []
 
     def plan(self) -> Plan[ImportStep]:
         self._shards = self._servers.find()
@@ -101,8 +108,7 @@ class _ScanImport(Job[ImportStep]):
     def finish(self) -> None:
         notes, keys = self._session.notes, count(self._copy.checks.keys, "key")
         notes.append(f"imported {keys} of {self._url} by SCAN, without replication; source and target are equal")
-        if self._opaque:
-            notes.append(f"{count(self._opaque, 'key')} of special types: only their types and TTLs were compared")
+        notes.extend(self._coverage)
         if None in self._writes:
             notes.append(
                 "the source does not count its commands, so a write after a key's comparison would not be seen"
@@ -145,7 +151,7 @@ class _ScanImport(Job[ImportStep]):
         comparisons = [Comparison(source, self._target) for source in sources]
         differences = first_differences(comparisons, self._target, NAMED, count_keys)
         differences += islice(extra_keys(sources, self._target), NAMED - len(differences))
-        self._opaque = sum(comparison.opaque for comparison in comparisons)
+        self._coverage = [*coverage_notes(comparisons)]
         return [*map(described, differences)]
 
 

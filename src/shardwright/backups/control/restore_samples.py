@@ -5,7 +5,6 @@ Keys and hash fields that expire soon are not compared, because time passes betw
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -15,6 +14,7 @@ from shardwright.backups.control.ask_servers import ask
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply
 from shardwright.ports import Transport
+from shardwright.server.load import has_field_ttls
 from shardwright.server.replies import text_of
 
 SAMPLES, LARGEST_SAMPLE = 25, 64 << 10
@@ -31,7 +31,6 @@ _READS: Mapping[str, Command] = {
     "stream": ("XRANGE", "-", "+"),
 }
 """How to read a whole value of each type. DUMP is unsuitable: it can differ for equal values."""
-_FIELD_TTLS = re.compile(r"(subexpiry|keys_with_volatile_items)=[1-9]")
 Send = Callable[[Sequence[Command]], Sequence[Reply]]
 
 
@@ -81,7 +80,7 @@ def kinds_of(send: Send, keys: Sequence[bytes]) -> dict[bytes, str]:
 def read_samples(send: Send, kinds: Mapping[bytes, str]) -> dict[bytes, Sample]:
     """Read keys of these types from a server that has loaded a snapshot."""
     keyspace = text_of(send([("INFO", "keyspace")])[0])
-    return _read(send, kinds, field_ttls=bool(_FIELD_TTLS.search(keyspace)))  # older engines lack the command
+    return _read(send, kinds, field_ttls=has_field_ttls(keyspace))  # older engines lack the command
 
 
 def differing(samples: Mapping[bytes, Sample], send: Send, primary: Seat, slack: int = 0) -> Iterator[str]:

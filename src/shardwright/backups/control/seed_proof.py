@@ -130,7 +130,8 @@ def _scan(send: Send, cursor: bytes) -> tuple[bytes, list[bytes]]:
 
 def _choose_samples(send: Send) -> dict[bytes, str]:
     _, keys = _scan(send, b"0")
-    sizes = zip(keys, send([("MEMORY", "USAGE", key, "SAMPLES", 0) for key in keys]), strict=True)
+    # A key with more elements is too large anyway, and to visit millions would block the server.
+    sizes = zip(keys, send([("MEMORY", "USAGE", key, "SAMPLES", LARGEST_SAMPLE // 8) for key in keys]), strict=True)
     small = [key for key, size in sizes if isinstance(size, int) and size < LARGEST_SAMPLE]
     seen, chosen = Counter[str](), dict[bytes, str]()
     for key, kind in kinds_of(send, small).items():

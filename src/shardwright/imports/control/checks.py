@@ -74,6 +74,8 @@ class Checks:
         existing: whether to look for keys that the target has.
         resumed: whether an earlier run has begun this import, and nobody else has written since. Values of special
             types can't be compared, so otherwise each that exists counts as different.
+        keeps: whether the copy leaves existing keys as they are. If not, and unless it is `resumed`, each that is too
+            large to compare counts as different.
         names: finds keys that several sources have; None if they can't.
 
     Attributes:
@@ -85,9 +87,16 @@ class Checks:
     """
 
     def __init__(
-        self, target: Target, existing: bool = True, *, resumed: bool = False, names: KeyNames | None = None
+        self,
+        target: Target,
+        existing: bool = True,
+        *,
+        resumed: bool = False,
+        keeps: bool = False,
+        names: KeyNames | None = None,
     ) -> None:
         self._target, self._resumed, self._names = target, resumed, names
+        self._keeps = keeps
         self._engine = min(target.servers.values(), key=lambda server: format_of(server.product, _version(server)))
         self._rooms, self._loads = target.rooms(), target.loads()
         self._occupied = {database for load in self._loads.values() for database in load.databases if existing}
@@ -232,6 +241,11 @@ class Checks:
         different = {difference.key for difference in comparison.of(database, present)}
         if not self._resumed:
             different |= {key for key in present if traits.get(key, FIELD_TTLS) not in (FIELD_TTLS, PRODUCER_IDS)}
+            uncompared = [key for key in present if (database, key) in comparison.oversized and key not in different]
+            if self._keeps:
+                self.warnings += map(_kept_uncompared, uncompared)
+            else:
+                different.update(uncompared)
         for key in sorted(different):
             self._different.add(key)
         self.equal += len(present) - len(different)
@@ -414,6 +428,13 @@ class _Survey:
 
     def __post_init__(self) -> None:
         self.weights = [0] * self.shards
+
+
+def _kept_uncompared(key: bytes) -> str:
+    return (
+        f"{key_text(key)} exists with the same type, length and TTL, and is too large to compare. It stays as it is; "
+        "to replace it, allow overwrites-keys"
+    )
 
 
 def _dump(source: Source, database: int, key: bytes) -> bytes:

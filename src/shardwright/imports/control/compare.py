@@ -28,11 +28,25 @@ from shardwright.imports.control.target import Target, changed
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Command, Reply, ReplyError
+from shardwright.model.wording import count
 from shardwright.modes.replication.control.batch_digests import BatchDigests, absence, absent_keys, existing_count
-from shardwright.modes.replication.control.compare_keys import BATCH, STRING_PIECE, Difference
-from shardwright.modes.replication.control.key_digests import UNREADABLE, KeySummary, piece, summaries
+from shardwright.modes.replication.control.compare_keys import BATCH, Difference
+from shardwright.modes.replication.control.key_digests import (
+    PIECE_BYTES,
+    PIECE_ELEMENTS,
+    UNREADABLE,
+    KeySummary,
+    aligned,
+    oversized_note,
+    piece,
+    piece_length,
+    summaries,
+    weighing,
+)
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.function_libraries import read_libraries
+from shardwright.server.load import has_field_ttls
+from shardwright.server.replies import text_of
 
 ONLY_IN_TARGET = "is only in the target"
 OTHER_VALUE = "has another value"
@@ -69,6 +83,7 @@ class Comparison:
     Attributes:
         keys: how many were compared.
         opaque: how many of them are of modules or other special types. Only their types and TTLs were compared.
+        oversized: database and name of the collections whose elements were not compared, because of their size.
         streams: how many of them are streams.
     """
 
@@ -76,6 +91,7 @@ class Comparison:
         self._source, self._target = source, target
         self._digests = BatchDigests(BUDGET)
         self.keys = self.opaque = self.streams = 0
+        self.oversized: set[tuple[int, bytes]] = set()
 
     def of(self, database: int, keys: Sequence[bytes]) -> Iterator[Difference]:
         """Yield the differences among these keys. One that neither side has is equal."""
@@ -124,7 +140,9 @@ class Comparison:
 
     def _judge(self, database: int, seat: Seat, lines: Iterable[tuple[bytes, bytes, bytes]]) -> Iterator[Difference]:
         streams = []
-        for key, original, copy in lines:
+        for key, *pair in lines:
+            original, copy = aligned(*pair)
+            self.oversized.discard((database, key))
             self.opaque += original.endswith(b" module")
             if original != copy or original == UNREADABLE or b" large" in original:
                 try:
@@ -139,7 +157,8 @@ class Comparison:
                 streams.append((key, KeySummary.of(original).expires))
         self.streams += len(streams)
         for chunk in batched(streams, BATCH):
-            states = self._on_one(database, seat, [_digest("stream", key) for key, _ in chunk])
+            commands = [_digest("stream", key, int((database, key) not in self.oversized)) for key, _ in chunk]
+            states = self._on_one(database, seat, commands)
             for (key, expires), (state, other) in zip(chunk, states, strict=True):
                 if not self._has_equal_state(database, seat, key, state, other) and not self._is_due(seat, expires):
                     yield Difference(database, key, "has other consumer groups or counters")
@@ -150,28 +169,45 @@ class Comparison:
         if UNREADABLE.decode() in kinds:
             self._target.require_steady()
             return "can't be read"
+        size = self._piece_length(database, seat, key, copy if original.kind == "none" else original)
         if "none" in kinds:
-            if "hash" in kinds and self._has_equal_fields(database, seat, key):
+            if "hash" in kinds and size and self._has_equal_fields(database, seat, key, size):
                 return ""  # all its fields have expired
             return "is missing" if copy.kind == "none" else ONLY_IN_TARGET
         if len(kinds) > 1:
             return f"is a {copy.kind}, not a {original.kind}"
         if min(original.expires, _LATEST) != min(copy.expires, _LATEST):
             return "has another TTL"
+        if not size:
+            self.oversized.add((database, key))
+            return "" if original.length == copy.length or self._may_count_expired(original) else OTHER_VALUE
         if original.kind == "hash":  # the length may count fields that have expired
-            return "" if self._has_equal_fields(database, seat, key, both_ways=not alike) else OTHER_VALUE
+            return "" if self._has_equal_fields(database, seat, key, size, both_ways=not alike) else OTHER_VALUE
         if (original.length, original.digest) != (copy.length, copy.digest):
             return OTHER_VALUE
         if original.digest == "large":
-            return "" if self._has_equal_pieces(database, seat, key, original) else OTHER_VALUE
+            return "" if self._has_equal_pieces(database, seat, key, original, size) else OTHER_VALUE
         return "" if alike or original.expires != copy.expires else "has other consumer groups or counters"
 
-    def _has_equal_pieces(self, database: int, seat: Seat, key: bytes, summary: KeySummary) -> bool:
+    def _piece_length(self, database: int, seat: Seat, key: bytes, summary: KeySummary) -> int:
+        """Bytes or elements in a piece of the key; 0 if it is too large to read."""
+        if summary.kind == "string":
+            return PIECE_BYTES
+        if summary.digest != "large":
+            return PIECE_ELEMENTS
+        pairs = self._on_one(database, seat, weighing(key, summary.kind))
+        return piece_length(summary.length, *zip(*pairs, strict=True))
+
+    def _may_count_expired(self, summary: KeySummary) -> bool:
+        """Whether the key's length may count fields that have expired."""
+        return summary.kind == "hash" and has_field_ttls(text_of(self._source.ask(("INFO", "keyspace"))[0]))
+
+    def _has_equal_pieces(self, database: int, seat: Seat, key: bytes, summary: KeySummary, size: int) -> bool:
         """Both sides have as many elements, so it is enough to look for the source's."""
         if summary.kind == "stream":
             start = b"-"
-            for _ in range(0, summary.length + 1, BATCH):
-                ((original, copy),) = self._on_one(database, seat, [piece(key, "stream", start)])
+            for _ in range(0, summary.length + 1, size):
+                ((original, copy),) = self._on_one(database, seat, [piece(key, "stream", start, size)])
                 if original != copy or not isinstance(original, bytes) or original == UNREADABLE:
                     return False
                 if (last := original.rpartition(b" ")[2]) == b"-":
@@ -180,18 +216,17 @@ class Comparison:
             return True
         selections: Iterator[Sequence[bytes | int]]
         if summary.kind == "set":
-            selections = _elements(self._source, database, "SSCAN", key)
+            selections = _elements(self._source, database, "SSCAN", key, size)
         else:
-            size = STRING_PIECE if summary.kind == "string" else BATCH
             selections = ((first, first + size - 1) for first in range(0, summary.length, size))
         while commands := [piece(key, summary.kind, *selection) for selection in islice(selections, PIECES)]:
             if any(a != b or a == UNREADABLE for a, b in self._on_one(database, seat, commands)):
                 return False
         return True
 
-    def _has_equal_fields(self, database: int, seat: Seat, key: bytes, *, both_ways: bool = True) -> bool:
+    def _has_equal_fields(self, database: int, seat: Seat, key: bytes, size: int, *, both_ways: bool = True) -> bool:
         sides = (self._source, _as_source(self._target, seat)) if both_ways else (self._source,)
-        selections = (names for side in sides for names in _elements(side, database, "HSCAN", key))
+        selections = (names for side in sides for names in _elements(side, database, "HSCAN", key, size))
         while batch := [*islice(selections, PIECES)]:
             digests = self._on_one(database, seat, [piece(key, "hash", *names) for names in batch])
             for names, (original, copy) in zip(batch, digests, strict=True):
@@ -236,6 +271,14 @@ class Comparison:
 
     def _on_both(self, database: int, requests: Requests) -> Pairs:
         return on_both_sides({self._source: requests}, self._target, database)[self._source]
+
+
+def coverage_notes(comparisons: Collection[Comparison]) -> Iterator[str]:
+    """Yield a note for each kind of keys whose values were not compared."""
+    if opaque := sum(comparison.opaque for comparison in comparisons):
+        yield f"{count(opaque, 'key')} of special types: only their types and TTLs were compared"
+    if oversized := sum(len(comparison.oversized) for comparison in comparisons):
+        yield oversized_note(oversized)
 
 
 def compare_all_keys(comparisons: Sequence[Comparison], target: Target) -> Generator[Findings, None, None]:
@@ -326,18 +369,18 @@ def _as_source(target: Target, seat: Seat) -> Source:
     return Source(str(seat), target.context.transport, seat, failed=changed)
 
 
-def _elements(side: Source, database: int, scan: str, key: bytes) -> Iterator[Sequence[bytes]]:
+def _elements(side: Source, database: int, scan: str, key: bytes, size: int) -> Iterator[Sequence[bytes]]:
     """Yield the members of a set, or the fields of a hash."""
     cursor = b"0"
     while True:
-        (reply,) = side.send([(scan, key, cursor, "COUNT", BATCH)], database)
+        (reply,) = side.send([(scan, key, cursor, "COUNT", size)], database)
         if not isinstance(reply, list):
             raise _Replaced
         cursor, words = cast("tuple[bytes, list[bytes]]", reply)
-        yield from batched(words[::2] if scan == "HSCAN" else words, 2 * BATCH)
+        yield from batched(words[::2] if scan == "HSCAN" else words, 2 * size)
         if cursor == b"0":
             return
 
 
-def _digest(*arguments: str | bytes) -> Command:
+def _digest(*arguments: str | bytes | int) -> Command:
     return ("EVAL_RO", lua("digests.lua"), 0, *arguments)

@@ -33,11 +33,12 @@ end
 function operation.pending() return {pending(ARGV[2], ARGV[3], ARGV[4])} end
 
 -- A stream's last deleted ID; the digest of its other counters, groups and consumers; and then each group that has more
--- pending entries than the digest covers.
+-- pending entries than the digest covers. The counters come with two entries, so ARGV[3] says whether to read them.
 function operation.stream()
     local key, long = ARGV[2], {}
     if call('TYPE', key).ok ~= 'stream' then return {''} end
-    local stream = named(call('XINFO', 'STREAM', key))
+    local stream = {['last-generated-id'] = '', ['entries-added'] = 0, ['max-deleted-entry-id'] = ''}
+    if ARGV[3] == '1' then stream = named(call('XINFO', 'STREAM', key)) end
     local rows = {stream['last-generated-id'], stream['entries-added']}
     for _, group in ipairs(sorted_by_name(call('XINFO', 'GROUPS', key))) do
         local digest, more = pending(key, group.name, '-')
@@ -62,4 +63,7 @@ function operation.fields()
     return rows
 end
 
-return operation[ARGV[1]]()
+local heap = collectgarbage('count')
+local reply = operation[ARGV[1]]()
+if collectgarbage('count') - heap > 4000 then collectgarbage() end -- KiB; huge values of several calls would add up
+return reply

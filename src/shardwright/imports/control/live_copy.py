@@ -13,7 +13,14 @@ from itertools import islice
 
 from shardwright.errors import ApplyError, ObservationError
 from shardwright.imports.control.changed_keys import ChangedKeys
-from shardwright.imports.control.compare import SCANNED, Comparison, compare_all_keys, differing_functions, extra_keys
+from shardwright.imports.control.compare import (
+    SCANNED,
+    Comparison,
+    compare_all_keys,
+    coverage_notes,
+    differing_functions,
+    extra_keys,
+)
 from shardwright.imports.control.copy_keys import copy_functions
 from shardwright.imports.control.follower import LOOKS, Follower, differs
 from shardwright.imports.control.relay import Relay
@@ -98,7 +105,7 @@ class LiveCopy:
         self._ahead: deque[tuple[float, list[int]]] = deque(maxlen=10_000)
         self._moved = [(follower.changes.offset, self._clock.now()) for follower in followers]
         self.functions = functions
-        self.opaque = 0
+        self.coverage: list[str] = []
         self._streams = 0
 
     @property
@@ -144,7 +151,7 @@ class LiveCopy:
                 followers[comparison].suspect(differences)
                 self._step()
                 on_progress(sum(each.keys for each in followers))
-        self.opaque = sum(comparison.opaque for comparison in followers)
+        self.coverage = [*coverage_notes(followers)]
         self._streams += sum(comparison.streams for comparison in followers)
         if any(load.expiring for load in self._target.loads().values()):  # other keys are counted under the fence
             self._suspect_extra_keys()

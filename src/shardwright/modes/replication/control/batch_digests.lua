@@ -2,6 +2,7 @@
 -- Reads many keys in one call. Their names come and go as one string. batch_digests.py explains arguments and replies.
 
 local LARGE_STRING, LARGE, GROUP = 65536, 256, 50
+local LARGE_BYTES, LARGE_LIST = 1048576, 131072 -- in memory, where a list may be compressed
 local KEY_COST, COLLECTION_COST, BYTES_PER_COST = 3, 8, 150 -- about microseconds; an element costs 1, or 3 to sort
 local LENGTH = {list = 'LLEN', set = 'SCARD', zset = 'ZCARD', hash = 'HLEN'}
 local call, sha1, pack, find, sub, concat = redis.call, redis.sha1hex, cmsgpack.pack, string.find, string.sub, table.concat
@@ -104,8 +105,12 @@ function operation.digests()
             elseif LENGTH[kind] then
                 local length = call(LENGTH[kind], key)
                 if length <= LARGE then
-                    value = {kind, pack(elements[kind](key, sorts))}
-                    cost = COLLECTION_COST + length * element_cost + #value[2] / BYTES_PER_COST
+                    cost = COLLECTION_COST + length * element_cost
+                    if call('MEMORY', 'USAGE', key, 'SAMPLES', '0') <= (kind == 'list' and LARGE_LIST or LARGE_BYTES) then
+                        local packed = pack(elements[kind](key, sorts))
+                        value = #packed > 1024 and {kind, #packed, sha1(packed)} or {kind, packed}
+                        cost = cost + #packed / BYTES_PER_COST
+                    end
                 end
             elseif kind ~= 'stream' then
                 value, modules = {kind}, modules + (kind == 'none' and 0 or 1)

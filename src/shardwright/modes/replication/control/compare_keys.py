@@ -26,11 +26,15 @@ from shardwright.modes.replication.control.batch_digests import (
 from shardwright.modes.replication.control.key_digests import (
     AFTER,
     BEFORE,
+    PIECE_BYTES,
     UNREADABLE,
     KeySummary,
+    aligned,
     existence,
     piece,
+    piece_length,
     summaries,
+    weighing,
 )
 from shardwright.ports import Clock, Transport
 from shardwright.server.load import ServerLoad
@@ -38,12 +42,11 @@ from shardwright.server.replies import number, parse_fields, text_of
 from shardwright.waiting import Wait
 
 BATCH = 200
-"""Keys or elements in one command of the closer look."""
+"""Keys in one command of the closer look."""
 SCANNED = 2_000
 """Approximate number of names in one reply."""
 BUDGET = 3_000
 """See `BatchDigests`. A client may have to wait for one such call."""
-STRING_PIECE = 256 * 1024
 COUNT_TRIES = 20
 SECOND_LOOK = 0.5
 """Seconds before a difference is confirmed again. Fields of hashes expire by each server's own clock."""
@@ -76,6 +79,7 @@ class KeyComparison:
         changing: keys that could not be judged, because clients wrote them meanwhile.
         unreadable: keys that a server has, but does not serve.
         modules: keys of modules. Only their types and TTLs were compared.
+        oversized: collections that are too large to read. Only their types, lengths and TTLs were compared.
         is_cancelled: another thread may set it. The next exchange then raises `ComparisonError`.
     """
 
@@ -89,6 +93,7 @@ class KeyComparison:
     changing: int = 0
     unreadable: int = 0
     modules: int = 0
+    oversized: int = 0
     is_cancelled: bool = False
     _database: int = 0
     _digests: BatchDigests = field(default_factory=lambda: BatchDigests(BUDGET))
@@ -174,7 +179,8 @@ class KeyComparison:
         while keys:
             replies = self._on_both(summaries(keys[:BATCH]))
             lines = [*zip(keys, *(reply.split(b"\n") for reply in replies), strict=False)]
-            for key, original, copy in lines:
+            for key, *pair in lines:
+                original, copy = aligned(*pair)
                 if original == UNREADABLE:
                     self.unreadable += 1
                     continue
@@ -212,6 +218,9 @@ class KeyComparison:
         lines = self._confirm(key, summaries([key]))
         if lines is None:
             return ""
+        lines = aligned(*lines)
+        if lines[0] == lines[1]:
+            return ""
         original, copy = map(KeySummary.of, lines)
         if "none" in (original.kind, copy.kind):
             if 0 <= max(original.expires, copy.expires) <= self._latest_time():
@@ -223,8 +232,12 @@ class KeyComparison:
 
     def _compare_pieces(self, key: bytes, summary: KeySummary) -> str:
         """How a large key differs. Both servers have as many elements, so it is enough to look for the primary's."""
+        size = self._piece_length(key, summary)
+        if not size:
+            self.oversized += 1
+            return ""
         changing = self.changing
-        for command, original, copy in self._pieces(key, summary):
+        for command, original, copy in self._pieces(key, summary, size):
             if original == copy:
                 continue
             if self._confirm(key, command):
@@ -233,12 +246,18 @@ class KeyComparison:
                 break
         return ""
 
-    def _pieces(self, key: bytes, summary: KeySummary) -> Iterator[tuple[Command, bytes, bytes]]:
+    def _piece_length(self, key: bytes, summary: KeySummary) -> int:
+        if summary.kind == "string":
+            return PIECE_BYTES
+        answers = self._ask(dict.fromkeys((self.primary, self.replica), weighing(key, summary.kind)))
+        return piece_length(summary.length, *answers.values())
+
+    def _pieces(self, key: bytes, summary: KeySummary, size: int) -> Iterator[tuple[Command, bytes, bytes]]:
         """The command for each piece of a large key, with the replies of both servers."""
         if summary.kind == "stream":
             start = b"-"
-            for _ in range(0, summary.length, BATCH):
-                command = piece(key, "stream", start)
+            for _ in range(0, summary.length, size):
+                command = piece(key, "stream", start, size)
                 original, copy = self._on_both(command)
                 yield command, original, copy
                 last = original.rpartition(b" ")[2]
@@ -248,11 +267,10 @@ class KeyComparison:
             return
         selections: Iterator[Sequence[bytes | int]]
         if summary.kind == "hash":
-            selections = (pairs[::2] for pairs in self._elements("HSCAN", key))
+            selections = (pairs[::2] for pairs in self._elements("HSCAN", key, size))
         elif summary.kind == "set":
-            selections = self._elements("SSCAN", key)
+            selections = self._elements("SSCAN", key, size)
         else:
-            size = STRING_PIECE if summary.kind == "string" else BATCH
             selections = ((first, first + size - 1) for first in range(0, summary.length, size))
         for selection in selections:
             command = piece(key, summary.kind, *selection)
@@ -304,10 +322,10 @@ class KeyComparison:
         replies = (self._on(seat, ("TIME",))[0] for seat in (self.primary, self.replica))
         return max(1000 * int(_bytes(reply[0] if isinstance(reply, list) else reply)) + 1000 for reply in replies)
 
-    def _elements(self, command: str, key: bytes) -> Iterator[list[bytes]]:
+    def _elements(self, command: str, key: bytes, size: int) -> Iterator[list[bytes]]:
         seat, cursor = self.primary, b"0"
         while True:
-            (reply,) = self._on(seat, (command, key, cursor, "COUNT", BATCH))
+            (reply,) = self._on(seat, (command, key, cursor, "COUNT", size))
             if isinstance(reply, ReplyError) and reply.message.startswith("WRONGTYPE"):
                 self.changing += 1
                 return

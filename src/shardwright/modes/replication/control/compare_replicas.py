@@ -18,6 +18,7 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.control import sample_replicas as sampling
 from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
 from shardwright.modes.replication.control.compare_shards import side_by_side
+from shardwright.modes.replication.control.key_digests import oversized_note
 from shardwright.modes.replication.control.sample_replicas import Counts, Links, Sample
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.recopy import recopy_hint
@@ -95,6 +96,8 @@ def replica_findings(
         return findings
     keys = count(sum(result.sample.read for result in results), "key")
     text = f"no difference on {count(len(results), 'replica')}: in key counts, a sample of {keys}, or failed commands"
+    if large := sum(result.sample.large for result in results):
+        text += f"; the values of {count(large, 'large key')} were not compared"
     return [Finding("replicas-match", Severity.OK, name, text)]
 
 
@@ -176,13 +179,25 @@ def _findings(result: _Result, *, deep: bool) -> Iterator[Finding]:
         hint = f"fix that; then: shardwright verify {ENVIRONMENT}" + (" --deep" if deep else "")
         yield Finding("replica-uncompared", Severity.ERROR if deep else Severity.WARNING, replica, text, hint)
     elif deep:
-        keys = count(comparison.read, "key")
-        text = f"{replica} has the same keys, types, values and TTLs as {comparison.primary}: {keys} read"
-        if comparison.changing:
-            text += f"; clients wrote {comparison.changing:,} meanwhile, which could not be judged"
-        if comparison.modules:
-            text += f"; {comparison.modules:,} belong to modules, and their values were not compared"
-        yield Finding("replica-equal", Severity.OK, replica, text)
+        yield _without_difference(comparison)
+
+
+def _without_difference(comparison: KeyComparison) -> Finding:
+    replica, primary = str(comparison.replica), comparison.primary
+    coverage = f"{count(comparison.read, 'key')} read"
+    if comparison.changing:
+        coverage += f"; clients wrote {comparison.changing:,} meanwhile, which could not be judged"
+    if comparison.modules:
+        coverage += f"; {comparison.modules:,} belong to modules, and their values were not compared"
+    if not comparison.oversized:
+        text = f"{replica} has the same keys, types, values and TTLs as {primary}: {coverage}"
+        return Finding("replica-equal", Severity.OK, replica, text)
+    # No second try would compare more, so this is no error.
+    text = f"{replica} shows no difference from {primary}: {coverage}; {oversized_note(comparison.oversized)}"
+    hint = (
+        f"split such keys to have them compared; to see their names:  shardwright cli {ENVIRONMENT} {primary} --memkeys"
+    )
+    return Finding("replica-uncompared", Severity.WARNING, replica, text, hint)
 
 
 def _worded(difference: Difference) -> str:

@@ -3,6 +3,8 @@
 -- order of hash tables. key_digests.py explains the arguments and replies.
 
 local LARGE_STRING, LARGE = 65536, 256
+local LARGE_BYTES, LARGE_LIST = 1048576, 131072 -- in memory, where a list may be compressed
+local WEIGHED = 250000 -- elements, or nodes of a list or stream, that one call may visit for their sizes
 local BUDGET = 1000 -- elements and KiB that one call reads before it returns, so that clients do not wait
 local LENGTH = {string = 'STRLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', hash = 'HLEN', stream = 'XLEN'}
 local call, sha1, spent = redis.call, redis.sha1hex, 0
@@ -17,7 +19,7 @@ local function text(value)
     if type(value) == 'number' then return string.format('#%.17g;', value) end
     if not value then return '-' end
     spent = spent + 1 + #value / 1024
-    return #value .. ':' .. value
+    return #value .. ':' .. (#value > 1024 and sha1(value) or value) -- each concatenation makes a copy
 end
 
 local function unordered(elements)
@@ -65,8 +67,9 @@ function piece.zset(key, range)
 end
 
 function piece.stream(key, range)
-    local entries = call('XRANGE', key, range[1], '+', 'COUNT', LARGE)
-    return sha1(text(entries)) .. ' ' .. (#entries == LARGE and entries[LARGE][1] or '-')
+    local count = tonumber(range[2])
+    local entries = call('XRANGE', key, range[1], '+', 'COUNT', count)
+    return sha1(text(entries)) .. ' ' .. (#entries == count and entries[count][1] or '-')
 end
 
 function piece.set(key, members) return sha1(text(call('SMISMEMBER', key, unpack(members)))) end
@@ -79,7 +82,23 @@ local function whole(key, kind)
         local names = call('HKEYS', key)
         return #names > 0 and fields(key, names) or '-'
     end
-    return piece[kind](key, kind == 'stream' and {'-'} or {0, -1})
+    if kind == 'stream' then return sha1(text(call('XRANGE', key, '-', '+'))) end
+    return piece[kind](key, {0, -1})
+end
+
+local function is_large(key, kind, length)
+    if kind == 'string' then return length > LARGE_STRING end
+    if length > LARGE then return true end
+    spent = spent + length / 16
+    return call('MEMORY', 'USAGE', key, 'SAMPLES', '0') > (kind == 'list' and LARGE_LIST or LARGE_BYTES)
+end
+
+-- An estimate from some elements would miss a single huge one. A list or stream with more nodes is too large anyway.
+local function weight(key)
+    local kind = call('TYPE', key).ok
+    if not LENGTH[kind] then return 0 end
+    if kind ~= 'list' and kind ~= 'stream' and call(LENGTH[kind], key) > WEIGHED then return '?' end
+    return call('MEMORY', 'USAGE', key, 'SAMPLES', WEIGHED)
 end
 
 local function summary(key)
@@ -89,7 +108,7 @@ local function summary(key)
     local head = string.format('%s %.0f ', kind, call('PEXPIRETIME', key))
     if not LENGTH[kind] then return head .. '0 module' end
     local length = call(LENGTH[kind], key)
-    local large = length > (kind == 'string' and LARGE_STRING or LARGE)
+    local large = is_large(key, kind, length)
     return head .. length .. ' ' .. (large and 'large' or whole(key, kind)) .. (kind == 'stream' and ' ' .. groups(key) or '')
 end
 
@@ -100,9 +119,11 @@ end
 
 local function or_unreadable(read, ...)
     local readable, line = pcall(read, ...)
+    if spent > 4 * BUDGET then collectgarbage() end -- or huge values of several calls would add up
     return readable and line or '?'
 end
 
+if ARGV[1] == 'weight' then return or_unreadable(weight, ARGV[2]) end
 if piece[ARGV[1]] then return or_unreadable(piece[ARGV[1]], ARGV[2], {unpack(ARGV, 3)}) end
 local read, lines = ARGV[1] == 'exists' and exists or summary, {}
 for i = 2, #ARGV do

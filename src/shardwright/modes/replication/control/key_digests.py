@@ -1,6 +1,9 @@
 """Commands that make a server digest its keys, by the read-only script `key_digests.lua`.
 
 Values stay on the servers. A call returns after a fixed amount of work, so it may answer for only the first keys.
+
+A script's memory does not count towards `maxmemory`, and it needs several times what it reads. No command tells the size
+of an element before it is read. So a collection is weighed first, and is read only if all of it would do no harm.
 """
 
 from __future__ import annotations
@@ -10,10 +13,19 @@ from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 
-from shardwright.model.wire import Command
+from shardwright.model.wire import Command, Reply
+from shardwright.model.wording import count, size
+from shardwright.server.replies import parse_settings
 
 UNREADABLE = b"?"
 """The answer for a key that the server does not serve, or whose type has just changed."""
+LARGEST_COLLECTION = 16 << 20
+"""Bytes in memory up to which the elements of a collection are compared."""
+PIECE_BYTES, PIECE_ELEMENTS = 256 << 10, 200
+"""The size of a piece of a large key."""
+_COMPRESS_DEPTH = "list-compress-depth"
+_BEST_COMPRESSION = 88
+"""LZF needs at least 3 bytes for 264."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +62,50 @@ def summaries(keys: Sequence[bytes]) -> Command:
     return ("EVAL_RO", _script(), 0, "summary", *keys)
 
 
+def aligned(original: bytes, copy: bytes) -> tuple[bytes, bytes]:
+    """The lines of two servers for one key, both ``large`` if one is. Equal values may take unequal memory."""
+    if b" large" not in original and b" large" not in copy:
+        return original, copy
+    return _as_large(original), _as_large(copy)
+
+
+def _as_large(line: bytes) -> bytes:
+    words = line.split(b" ")
+    if words[3:]:
+        words[3] = b"large"
+    return b" ".join(words)
+
+
+def weighing(key: bytes, kind: str) -> list[Command]:
+    """The commands whose replies `piece_length` needs. They read no element."""
+    weight: Command = ("EVAL_RO", _script(), 0, "weight", key)
+    return [weight, ("CONFIG", "GET", _COMPRESS_DEPTH)] if kind == "list" else [weight]
+
+
+def piece_length(length: int, *answers: Sequence[Reply]) -> int:
+    """How many of a collection's `length` elements make a piece; 0 if it must not be read.
+
+    `answers` has each server's replies to `weighing`.
+    """
+    heaviest = 1
+    for weight, *settings in answers:
+        if not isinstance(weight, int):
+            return 0
+        is_compressed = any(parse_settings(reply).get(_COMPRESS_DEPTH, "0") != "0" for reply in settings)
+        heaviest = max(heaviest, weight * _BEST_COMPRESSION if is_compressed else weight)
+    if heaviest > LARGEST_COLLECTION:
+        return 0
+    return max(1, min(PIECE_ELEMENTS, length * PIECE_BYTES // heaviest))
+
+
+def oversized_note(keys: int) -> str:
+    """Says that so many collections have no `piece_length`."""
+    return (
+        f"{count(keys, 'key')} may hold over {size(LARGEST_COLLECTION)}, too much to read safely: "
+        "only types, lengths and TTLs were compared"
+    )
+
+
 def existence(keys: Sequence[bytes]) -> Command:
     """Replies with one line for each key: 1 if it exists, else 0."""
     return ("EVAL_RO", _script(), 0, "exists", *keys)
@@ -58,8 +114,8 @@ def existence(keys: Sequence[bytes]) -> Command:
 def piece(key: bytes, kind: str, *selection: bytes | int) -> Command:
     """Replies with the digest of a piece of a large key.
 
-    `selection` is the members of a set, the fields of a hash, the start of a stream's range, or else the first and last
-    index. For a stream, the reply ends with the last ID that was read, or with ``-`` at the end of the stream.
+    `selection` is the members of a set, the fields of a hash, start and length of a stream's range, or else the first
+    and last index. For a stream, the reply ends with the last ID that was read, or with ``-`` at its end.
     """
     return ("EVAL_RO", _script(), 0, kind, key, *selection)
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
 from shardwright.modes.replication.control.compare_keys import follows
-from shardwright.modes.replication.control.key_digests import AFTER, BEFORE, UNREADABLE, summaries
+from shardwright.modes.replication.control.key_digests import AFTER, BEFORE, UNREADABLE, aligned, summaries
 from shardwright.modes.replication.key_counts import is_unexplained
 from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
@@ -40,6 +40,7 @@ class Sample:
         counts: the databases whose key counts differ by more than the lag explains.
         suspects: database and name of the keys for which the two servers gave unequal answers.
         read: keys that both servers answered for.
+        large: how many of them are large. Only their types, lengths and TTLs were compared.
     """
 
     failure: str = ""
@@ -47,6 +48,7 @@ class Sample:
     counts: Counts = field(default_factory=dict)
     suspects: list[tuple[int, bytes]] = field(default_factory=list)
     read: int = 0
+    large: int = 0
 
 
 def sample_replicas(links: Links, transport: Transport) -> dict[Seat, Sample]:
@@ -107,10 +109,12 @@ def _compare(sample: Sample, database: int, keys: Sequence[bytes], originals: Re
         sample.failure = sample.failure or error
         return
     read = sample.read
-    for key, original, copy in zip(keys, originals.split(b"\n"), copies.split(b"\n"), strict=False):
+    for key, *pair in zip(keys, originals.split(b"\n"), copies.split(b"\n"), strict=False):
+        original, copy = aligned(*pair)
         if UNREADABLE in (original, copy):  # its slot is moving
             continue
         sample.read += 1
+        sample.large += b" large" in original
         if original != copy:
             sample.suspects.append((database, key))
     if sample.read == read:
