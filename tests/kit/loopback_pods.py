@@ -63,7 +63,8 @@ class LoopbackPods:
         self.mode = f"cluster-enabled yes\ncluster-port {free[1]}\ncluster-node-timeout 2000\n" * (mode == "cluster")
         spec = SPEC.replace("kubernetes:\n", f"mode: {mode}\nkubernetes:\n  namespace: default\n")
         objects = (yaml.safe_load(manifest.text) for manifest in pods(spec))
-        self.guard = next(one["data"]["guard.sh"] for one in objects if one["kind"] == "ConfigMap")
+        files = next(one["data"] for one in objects if one["kind"] == "ConfigMap")
+        self.guard, self._pod_script = files["guard.sh"], files["pod.sh"]
         names = [f"cache-shard-{shard}-{n}" for shard in (1, 2, 3) for n in (0, 1)]
         names = names if mode == "cluster" else [f"cache-server-{n}" for n in range(3)]
         self.all = [Pod(name, f"127.0.0.{n}", self.port, directory / name) for n, name in enumerate(names, start=2)]
@@ -108,6 +109,17 @@ class LoopbackPods:
         wait_for(lambda: pod.answers() or process.poll() is not None, f"a start of {pod.name}", limit=120)
         assert pod.answers(), pod.log.read_bytes()
         return pod.log.read_text(errors="replace")
+
+    def why_unready(self, pod: Pod) -> str:
+        """Run the readiness probe of a cluster's pod. Returns what it prints if it fails; empty if it passes."""
+        own = f"port={pod.port} loopback={pod.address} passwords='{pod.home}/{pod.port}.conf'"
+        own += "".join(f" {name}='{pod.home}/{name}'" for name in ("withdrawn", "standing", "link_note"))
+        script = self._pod_script.replace('"/data/', f'"{pod.home}/data/')
+        functions, verbs = script.split("\ncase ${1-} in")
+        words = ["sh", "-c", f"{functions}\n{own}\ncase ready in{verbs}"]
+        env = {"PATH": os.environ["PATH"], "HOSTNAME": pod.name}
+        probe = subprocess.run(words, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
+        return f"{probe.returncode}: {probe.stdout}{probe.stderr}" if probe.returncode else ""
 
     def form(self) -> None:
         """Start all pods, and form the cluster. The first pod of each shard is its primary."""

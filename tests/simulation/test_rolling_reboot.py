@@ -112,11 +112,13 @@ class Host:
         for server in self.servers:
             server.version, server.number = self.installed, Version.parse(self.installed).series
             self.scene.cluster.start(server)
+            server.rewriting_until = self.scene.cluster.clock.now() + self.scene.rewrite_seconds
 
     def _require_spare(self) -> None:
         others = [server for server in self.scene.cluster.servers if server not in self.servers]
         assert self.scene.alone or not any(server.owned for server in self.servers), f"{self.name} has a primary"
         assert all(server.running and (server.owned or server.copying.up) for server in others), "another is not back"
+        assert all(server.rewriting_until <= server.clock.now() for server in others), "a copy is not on disk"
 
 
 class Scene:
@@ -128,7 +130,7 @@ class Scene:
         deploy(self.wanted, self.cluster)
         self.hosts = {name: Host(self, name) for name in sorted({seat.host for seat in wanted.nodes})}
         self.alone = len(wanted.shards[0].members) == 1
-        self.effects = self.kill_at = 0
+        self.effects = self.kill_at = self.rewrite_seconds = 0
         self.failovers: list[str] = []
         self.supervisor: object = None
         self.writer = Writer(FakeClient(self.cluster))
@@ -181,6 +183,14 @@ def test_each_host_goes_down_once_and_as_planned(wanted: Topology, product: str,
     preview = "\n".join(scene.run())
     assert scene.counts() == {(1, 1)}
     assert re.findall(r"fail over from \S+ to [^\s,]+", preview) == scene.failovers
+    scene.judged()
+
+
+def test_the_next_host_waits_until_the_copies_of_the_last_are_on_disk() -> None:
+    scene = Scene(shared_hosts(1), "redis", "7.0.15")
+    scene.rewrite_seconds = 20
+    scene.run()
+    assert all(server.rewriting_until <= server.clock.now() for server in scene.cluster.servers)
     scene.judged()
 
 

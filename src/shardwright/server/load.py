@@ -9,6 +9,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from shardwright.server.aof_rewrite import AofRewrite
+
 INFO_SECTIONS = ("replication", "persistence", "keyspace", "memory", "clients", "stats", "commandstats")
 """The sections with these fields. A missing field counts as 0."""
 _KEYS = re.compile(r"keys=(\d{1,18})(?!\d)(?:,expires=(\d{1,18}))?", re.ASCII)
@@ -51,6 +53,7 @@ class ServerLoad:
         cut_off: clients that it has disconnected since the start because their output buffer was full. Redis 7.0 does
             not count them, so it is 0.
         paused: whether writes wait, as after CLIENT PAUSE. Only Valkey 8.1 and newer tell that.
+        rewrite: the new append-only file that it is writing, if any.
     """
 
     databases: Mapping[int, int] = field(default_factory=dict)
@@ -75,6 +78,7 @@ class ServerLoad:
     full_copies: int = 0
     cut_off: int = 0
     paused: bool = False
+    rewrite: AofRewrite | None = None
 
     @property
     def keys(self) -> int:
@@ -108,6 +112,7 @@ class ServerLoad:
             full_copies=_number(info, "sync_full"),
             cut_off=_number(info, "client_output_buffer_limit_disconnections"),
             paused=info.get("paused_actions", "none") != "none",
+            rewrite=AofRewrite.of(info),
         )
 
     def with_clients(self, client_list: Sequence[str]) -> ServerLoad:

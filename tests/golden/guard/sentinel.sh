@@ -379,7 +379,16 @@ keeps_none() { [ "$appendonly" != yes ] && [ "$(setting save)" = '' ]; }
 
 skips_last_save() { [ "$appendonly" != yes ] && grep -qi '^shutdown-on-sigterm .*nosave' "$conf"; }
 
-may_lack_writes() { [ -n "$empty" ] || keeps_none || skips_last_save || { [ -f "$running" ] && ! keeps_all; }; }
+# After a full copy, writes go to a temporary file until the new append-only file is complete. A start loads the old one.
+has_stale_aof() {
+    [ "$appendonly" = yes ] && [ -s "$manifest" ] && [ -e "$data/appendonlydir/temp-appendonly.aof.incr" ] || return 1
+    for part in $(aof_parts); do
+        # shellcheck disable=SC3013  # dash and busybox know -nt
+        [ ! "$data/appendonlydir/$part" -nt "$data/appendonlydir/temp-appendonly.aof.incr" ] || return 1
+    done
+}
+
+may_lack_writes() { [ -n "$empty" ] || has_stale_aof || keeps_none || skips_last_save || { [ -f "$running" ] && ! keeps_all; }; }
 
 # Sets what is on the disk: `written`, the time of the newest write in seconds since 1970 (0: no data); and from a snapshot
 # `disk_id` and `disk_offset`, its position in the replication stream, if the snapshot has them.
@@ -387,7 +396,7 @@ read_disk() {
     written=0 disk_id='' disk_offset=0
     [ -z "$empty" ] || lacks_aof || return 0
     if [ "$appendonly" = yes ]; then
-        written=$(stat -c %Y "$data"/appendonlydir/* "$data/appendonly.aof" 2>/dev/null | sort -n | tail -n 1)
+        written=$(stat -c %Y "$data"/appendonlydir/appendonly.aof.* "$data/appendonly.aof" 2>/dev/null | sort -n | tail -n 1)
     elif ! keeps_none && [ -s "$rdb" ]; then
         {
             read -r written disk_offset

@@ -309,6 +309,13 @@ data:
         unready "its server does not answer PING: ${words:-no answer in $patience s}"
     }
 
+    # Only the rewrite after a full copy has the temporary file. Until it ends, a crash would bring back the data from before.
+    require_saved() {
+        case $said in *role:slave*) ;; *) return 0 ;; esac
+        case $said in *aof_rewrite_in_progress:1* | *aof_rewrite_scheduled:1*) ;; *) return 0 ;; esac
+        [ ! -e "/data/$port/appendonlydir/temp-appendonly.aof.incr" ] || unready 'its replica is still saving its copy'
+    }
+
     # The file has what the last probe found that could log in: member or outside.
     standing=/run/shardwright/standing
 
@@ -397,10 +404,11 @@ data:
         ;;
     ready) # a drain takes the next pod when this one is ready, so a replica must be able to take over
         refuse_withdrawn
-        ask 'INFO server replication' 'CLUSTER INFO' 'CLUSTER NODES' 'CLUSTER LINKS'
+        ask 'INFO server replication persistence' 'CLUSTER INFO' 'CLUSTER NODES' 'CLUSTER LINKS'
         note_link
         require_answer
         require_member
+        require_saved
         # Votes arrive on the links that its peers open. Dead peers open none, so wait for these links only after a start.
         lacks=$(printf '%s\n' "$said" | awk -F : '
             { field[$1] = $2; links += ($0 == "from") }

@@ -20,6 +20,7 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.reboot import BootState, Note, Turn
 from shardwright.model.start_state import storage_losses
 from shardwright.modes.mode import Maintenance
+from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.modes.replication.control.last_copies import read_last_copy_hazards
@@ -34,6 +35,7 @@ from shardwright.modes.replication.maintenance import (
 )
 from shardwright.modes.replication.roll import may_have_damaged_aof
 from shardwright.modes.replication.sync_memory import require_sync_memory
+from shardwright.modes.replication.unsaved_copies import unsaved
 from shardwright.modes.run_context import RunContext
 from shardwright.waiting import Wait
 
@@ -153,7 +155,7 @@ class RollingReboot(Job[RebootStep]):
             return super().rest(plan)
         if not self._host and (waiting := self._unfinished(self.due)):
             self._host = self._next(self.servers.look(), waiting)
-        groups = self.servers.settle(self._host)
+        groups = self._settle_on_disk(self._host, excused=self._host)
         phases = tuple(self._phases(groups))
         if phases:
             self._require_possible(phases[0], groups)
@@ -168,6 +170,21 @@ class RollingReboot(Job[RebootStep]):
         if self.prove():
             for name in self.turns:
                 self.machines[name].forget()
+
+    def _settle_on_disk(self, name: str, *, excused: str) -> Sequence[Group]:
+        """Like `Maintenance.settle`. The shards of the host `name` also have their copies on disk then."""
+        groups = self.servers.settle(excused)
+        for _ in range(TRIES):
+            shards = [group for group in groups if len(group.beyond(name)) < len(group.members)]
+            views = {member.seat: member.view for group in shards for member in group.members}
+            if not unsaved(views):
+                return groups
+            change = await_saved(views, self.context)
+            groups = self.servers.settle(excused)
+            if not change:
+                return groups
+        text = f"after {TRIES} waits for the append-only files in the shards of {name}: {change}"
+        raise ApplyError("does-not-converge", text, hint=LOOK_CLOSER)
 
     def _turn(self, name: str) -> Turn:
         return self.turns.get(name, Turn.WAITING)
@@ -324,7 +341,8 @@ class RollingReboot(Job[RebootStep]):
         self._note(name, Turn.RETURNING)
 
     def _await_replicas(self, name: str, progress: PhaseProgress) -> None:
-        shards = [group for group in self.servers.settle() if len(group.beyond(name)) < len(group.members)]
+        groups = self._settle_on_disk(name, excused="")
+        shards = [group for group in groups if len(group.beyond(name)) < len(group.members)]
         wanted = {replica.seat: group.primary.offset for group in shards for replica in group.replicas}
 
         def lag() -> str:

@@ -87,7 +87,6 @@ class NodeView:
         loading: it is loading data from its disk.
         memory_used: bytes of used memory.
         aof_enabled: it writes an append-only file.
-        aof_rewriting: it is rewriting that file, or is about to.
         settings: the values from `CONFIG GET` for the names that were asked.
         stray: number of keys by slot, for slots that are open or have no owner; empty if not asked. It is an upper
             limit if the server does not tell the slots.
@@ -122,7 +121,6 @@ class NodeView:
     loading: bool
     memory_used: int
     aof_enabled: bool
-    aof_rewriting: bool
     settings: Mapping[str, str]
     stray: Mapping[int, int] = field(default_factory=dict)
     run_id: str = ""

@@ -98,7 +98,6 @@ def parse_view(seat: Seat, address: str, port: int, replies: Sequence[Reply]) ->
         loading=starting or info.get("loading", "0") == "1",
         memory_used=number(info, "used_memory"),
         aof_enabled=info.get("aof_enabled") == "1",
-        aof_rewriting=info.get("aof_rewrite_in_progress") == "1" or info.get("aof_rewrite_scheduled") == "1",
         settings=settings,
         run_id=printable(info.get("run_id", ""), 40),
         pid=number(info, "process_id"),

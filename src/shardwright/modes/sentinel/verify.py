@@ -16,6 +16,7 @@ from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
 from shardwright.modes.replication.resync_loop import link_hint, loop_findings
 from shardwright.modes.replication.silence_remedies import remedy
+from shardwright.modes.replication.unsaved_copies import unsaved_findings
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.standalone import standalone_findings
 from shardwright.modes.sentinel.state import ServerView, State, unreached
@@ -39,6 +40,7 @@ def verify(topology: Topology, state: State, extra_findings: Iterable[Finding] =
         *(standalone_findings(topology, state) if topology.standalone else _with_sentinels(topology, state)),
         *running(topology, state.servers),
         *failing_disks(state.servers),
+        *unsaved_findings(state.servers),
         *client_limits(topology, state.servers),
         *_primary(topology, state),
         *extra_findings,

@@ -8,7 +8,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from shardwright.model.plan import Configure, Meet, Phase, PhaseKind, Reset, Restart, RewriteAof, SetEpoch, Step
+from shardwright.model.plan import (
+    Configure,
+    Failover,
+    Meet,
+    Phase,
+    PhaseKind,
+    Reset,
+    Restart,
+    RewriteAof,
+    SetEpoch,
+    Step,
+)
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.apply import PhaseSender, Refusal
@@ -20,8 +31,10 @@ from shardwright.modes.cluster.control.restart import changed_role
 from shardwright.modes.cluster.control.wait import PhaseWait
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, with_old_aofs
+from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.run_context import RunContext
 from shardwright.server.error_replies import RefusalReason
 
@@ -49,8 +62,24 @@ class PhaseRunner:
             ApplyError: a server refused a step, or the end condition was not met in time.
             PlanError: ``lock-lost``.
         """
+        if await_saved(self._relied_on(phase, before), self.context):
+            return None
         with self.context.frame.running(phase, stepwise=True) as progress:
             return self._send_and_wait(phase, before, progress, last=last)
+
+    def _relied_on(self, phase: Phase, before: ClusterState) -> dict[Seat, ObservedServer]:
+        """The servers that must have their copies on disk before this phase."""
+        seats: set[Seat] = set()
+        members = set(self.topology.nodes)
+        for step in phase.steps:
+            if isinstance(step, Failover):
+                seats.add(step.node)
+            elif isinstance(step, Restart) and step.node in members:
+                seats.update(self.topology.shard_of(step.node).members)
+            elif isinstance(step, Reset) and step.node not in members:
+                # A server leaves, and any member may have taken its place.
+                seats.update(members)
+        return {seat: node.view for seat, node in before.nodes.items() if seat in seats}
 
     def _send_and_wait(
         self, phase: Phase, before: ClusterState, progress: PhaseProgress, *, last: bool

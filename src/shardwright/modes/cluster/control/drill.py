@@ -30,6 +30,7 @@ from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.drills.control.write_accounting import Client, Writer
 from shardwright.modes.drills.control.writers import PREFIX, break_and_repair, read_back
 from shardwright.modes.drills.findings import drill_findings, require_healthy
+from shardwright.modes.replication.control.await_saved import await_saved, await_saved_for_proof
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Fault, Load
 
@@ -83,10 +84,14 @@ def _drill_and_verify(
     topology: Topology, context: RunContext, order: Drill, canary: bool, hosts: Sequence[Finding]
 ) -> RunResult:
     fitted, state = read_fitted_state(topology, context.transport)
+    if await_saved_for_proof(state.views, context):
+        fitted, state = read_fitted_state(topology, context.transport)
     require_healthy(prove(fitted, state, context, canary=canary, extra_findings=hosts).findings)
     target = choose(order.kind, order.name, fitted, state)
     outcome = _run(fitted, state, context, order, target)
     fitted, state = read_fitted_state(topology, context.transport)
+    if await_saved_for_proof(state.views, context):
+        fitted, state = read_fitted_state(topology, context.transport)
     if not outcome.lacking:  # Valkey 9 closes a link for a moment after a MEET, which the last wait may have sent
         state = wait_until_whole(fitted, state, context)
         refresh_time_series(state, context)
@@ -151,6 +156,8 @@ def _restore_primaries(
 ) -> None:
     """Fail over to the former primaries, one after the other. If that fails, the report says what is wrong."""
     for was, leads in moved:
+        if was in state.nodes and await_saved({was: state.nodes[was].view}, context):
+            continue
         phase = Phase("fail back", (Failover(was, leads),), Until.FAILED_OVER, failover_limit(topology))
         _fail_back(phase, topology, state, context)
 

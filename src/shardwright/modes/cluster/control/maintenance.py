@@ -27,6 +27,7 @@ from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.modes.replication.maintenance import Group, Member, safe_successors
@@ -73,7 +74,7 @@ class ClusterMaintenance:
         return plan_before_kill(self._topology, state, failing)
 
     def carry_out_before_kill(self, phase: Phase) -> None:
-        """See `Maintenance.carry_out_before_kill`. It ends when the new primaries have their slots."""
+        """See `Maintenance.carry_out_before_kill`. It ends when the new primaries have slots and files."""
         context = self._context
         context.require_lock()
         sender = PhaseSender(phase, self._state, context)
@@ -82,9 +83,12 @@ class ClusterMaintenance:
             elections.wait_until_ready()
             refusals = sender.send()
             for _ in Wait(context.clock, phase.limit):
-                primaries = leading_nodes(self._topology, read_state(self._topology, context.transport)).values()
+                state = read_state(self._topology, context.transport)
+                primaries = leading_nodes(self._topology, state).values()
                 left = [step for step in phase.steps if step.node not in primaries]
                 if not left:
+                    # Not before the failover: the old primaries may refuse writes.
+                    await_saved({step.node: state.nodes[step.node].view for step in phase.steps}, context)
                     return
                 if elections.can_retry():
                     refusals = sender.send(left)

@@ -38,6 +38,7 @@ from shardwright.modes.cluster.shard_copies import leading_nodes
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.cluster.verify import verify
+from shardwright.modes.replication.control.await_saved import await_saved_for_proof
 from shardwright.modes.replication.control.compare_replicas import (
     ReplicaComparison,
     differing_replicas,
@@ -198,6 +199,8 @@ def _form_and_verify(
     state = wait_until_whole(fitted, outcome.state, context)
     if saved_plan is None and not_whole(fitted, outcome.state) and not not_whole(fitted, state):
         state = wait_until_whole(fitted, spread_primaries(outcome, state, context), context)
+    if await_saved_for_proof(state.views, context):
+        state = wait_until_whole(fitted, read_state(fitted, context.transport), context)
     refresh_time_series(state, context)
     state, ghosts = _check_forgotten(fitted, state, outcome, context)
     if context.rotation is not None and not not_whole(fitted, state):
@@ -270,6 +273,7 @@ def await_ready(topology: Topology, context: RunContext) -> None:
     topology, state = refit(topology, await_views(topology, context), context.transport)
     if not_whole(topology, state):
         state = _await_copies(topology, context)
+    await_saved_for_proof(state.views, context)
     refresh_time_series(state, context)
     if not not_whole(topology, state) and _held(topology, state):
         wait = Wait(context.clock, RELEASE_LIMIT, 0.2)

@@ -305,7 +305,7 @@ def _configured(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet
         view = node.view
         if differing_settings({step.setting: step.value}, view.settings, view.product, view.version):
             unmet[step.node] = f"{step.setting} is {view.settings.get(step.setting)!r}, wanted {step.value!r}"
-        elif step.setting == "appendonly" and step.value == "yes" and (not view.aof_enabled or view.aof_rewriting):
+        elif step.setting == "appendonly" and step.value == "yes" and (not view.aof_enabled or view.load.rewrite):
             unmet[step.node] = "is still writing its first append-only file"
     return unmet
 

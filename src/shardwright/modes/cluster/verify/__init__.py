@@ -21,6 +21,7 @@ from shardwright.modes.cluster.verify.membership import membership
 from shardwright.modes.cluster.verify.memory import memory
 from shardwright.modes.cluster.verify.ownership import lost_shards, ownership
 from shardwright.modes.cluster.verify.survival import survival
+from shardwright.modes.replication.unsaved_copies import unsaved_findings
 from shardwright.modes.settings.capacity_findings import client_limits
 from shardwright.modes.settings.running_servers import failing_disks, running
 
@@ -50,6 +51,7 @@ def verify(topology: Topology, state: ClusterState, extra_findings: Iterable[Fin
         *functions(state),
         *running(topology, {seat: view for seat, view in state.views.items() if not seat.redirects}),
         *failing_disks(state.views),
+        *unsaved_findings(state.views),
         *client_limits(topology, state.views),
         *memory(topology, state),
         *balance(topology, state),

@@ -15,10 +15,11 @@ from shardwright.errors import ApplyError
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import StopMonitoring
+from shardwright.model.sentinel_steps import Detach, StopMonitoring
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.phase_frame import timed_out
+from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
 from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
@@ -33,7 +34,7 @@ from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, s
 from shardwright.modes.sentinel.phase_ends import awaited, unmet
 from shardwright.modes.sentinel.sentinel_users import sentinel_login
 from shardwright.modes.sentinel.state import State, unlinked
-from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.server.error_replies import RefusalReason, reason_of
@@ -64,6 +65,9 @@ class PhaseRunner:
             ApplyError: ``step-refused``, ``restart-failed``, ``wait-timed-out``.
             PlanError: ``lock-lost``.
         """
+        needs_copies = self.whole and any(_relies_on_copies(step, before) for step in phase.steps)
+        if needs_copies and await_saved(before.staying, self.context):
+            return
         with self.context.frame.running(phase, stepwise=True) as progress:
             if reason := self._send_and_wait(phase, before, progress):
                 progress.give_up(reason)
@@ -179,6 +183,13 @@ class PhaseRunner:
             return error
         missing = {seat: silence.detail for seat, silence in state.silences.items()} | {**lacking}
         return restart_error(phase, missing, error, self.context.transport, supervisor)
+
+
+def _relies_on_copies(step: Step, before: State) -> bool:
+    """Whether the step takes a server away, or is part of a handover. The Sentinels may then choose any replica."""
+    if isinstance(step, Configure):
+        return step.temporary and step.setting == PRIORITY
+    return isinstance(step, Failover | Restart | Detach) and step.node in before.servers
 
 
 def _refused(phase: Phase, refused: Mapping[Step, str]) -> ApplyError:

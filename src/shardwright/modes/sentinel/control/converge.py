@@ -16,6 +16,7 @@ from shardwright.model.plan import Failover, ForceFullResync, Plan, steps_of
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.control.await_saved import await_saved_for_proof
 from shardwright.modes.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
 from shardwright.modes.replication.control.compare_replicas import (
     ReplicaComparison,
@@ -118,7 +119,10 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
         if late := differing_replicas(successors, context):
             differing, state = differing | late, await_settled(topology, context)
             made = plan(topology, _judged(topology, state, consented, differing, context))
-    return Outcome(topology, first, await_contact("replicas", CONTACT_LIMIT, topology, context), known, comparison)
+    state = await_contact("replicas", CONTACT_LIMIT, topology, context)
+    if await_saved_for_proof(state.staying, context):
+        state = await_contact("replicas", CONTACT_LIMIT, topology, context)
+    return Outcome(topology, first, state, known, comparison)
 
 
 def _judged(

@@ -16,6 +16,7 @@ from shardwright.modes.drills.control.write_accounting import MemberClient, Writ
 from shardwright.modes.drills.control.writers import CALL_SECONDS, PREFIX, TTL, break_and_repair, read_back
 from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.mode import DrillOrder
+from shardwright.modes.replication.control.await_saved import await_saved_for_proof
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.converge import await_whole, converge
 from shardwright.modes.sentinel.control.observe import observe
@@ -35,6 +36,8 @@ def drill(topology: Topology, context: RunContext, order: DrillOrder, prove: Pro
         ApplyError: the fault could not be caused, or not be repaired.
     """
     state = observe(topology, context.transport)
+    if await_saved_for_proof(state.servers, context):
+        state = observe(topology, context.transport)
     require_healthy(prove(state, ()).findings)
     target = choose(order.kind, order.name, topology, state)
     try:

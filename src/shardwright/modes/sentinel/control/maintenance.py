@@ -9,6 +9,7 @@ from shardwright.errors import ApplyError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Configure, Failover, Hazard, Phase, Plan, Until
 from shardwright.model.seat import Seat
+from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.modes.replication.maintenance import Group, Member
@@ -73,6 +74,10 @@ class SentinelMaintenance:
     def carry_out_before_kill(self, phase: Phase) -> None:
         """See `Maintenance.carry_out_before_kill`."""
         replace(self._runner, whole=False).carry_out(phase, self._state)
+        if phase.until is Until.FAILED_OVER:
+            # Not before the failover: the old primary may refuse writes.
+            servers = observe(self._topology, self._context.transport).servers
+            await_saved({step.node: servers[step.node] for step in phase.steps if step.node in servers}, self._context)
 
     def hazards(self, hosts: Collection[str]) -> list[Hazard]:
         """See `Maintenance.hazards`. A failover needs the quorum, and a majority of all Sentinels."""

@@ -15,6 +15,7 @@ from shardwright.model.saved_plan import SavedPlan, digest
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.consent import require_consent
+from shardwright.modes.replication.control.await_saved import await_saved_for_proof
 from shardwright.modes.replication.control.compare_replicas import (
     ReplicaComparison,
     differing_replicas,
@@ -199,7 +200,9 @@ def await_ready(topology: Topology, context: RunContext) -> None:
     """See `Mode.await_ready`."""
     await_settled(topology, context)
     await_copies(topology, context)
-    await_proxies(topology, await_contact("replicas", CONTACT_LIMIT, topology, context), context)
+    state = await_contact("replicas", CONTACT_LIMIT, topology, context)
+    await_proxies(topology, state, context)
+    await_saved_for_proof(state.staying, context)
 
 
 def verify_only(
