@@ -218,9 +218,34 @@ def test_a_part_that_hangs_is_cut_off_and_named(tmp_path: Path, path: str) -> No
     assert [name for name, _ in state.paths] == [str(tmp_path / "conf")], "no part tells twice"
 
 
+def test_a_part_that_is_slow_goes_on_until_it_is_done(tmp_path: Path, path: str) -> None:
+    """It takes longer than a part may stand still, but starts one process after the other."""
+    server = tmp_path / "server"
+    server.write_text("#!/bin/sh\nfor n in 1 2 3 4 5; do /bin/sleep 1; done\necho Valkey server v=9.1.2\n")
+    server.chmod(0o755)
+    text = hurried(host_questions.look_script([blueprint(tmp_path, 23090)]))
+    done = subprocess.run(["sh", "-c", text], env={"PATH": path}, capture_output=True, text=True, timeout=300)
+    state = parse(done.stdout.splitlines())
+    assert (state.silent, state.engine) == ((), "Valkey server v=9.1.2")
+
+
+def test_a_host_that_gets_no_processor_is_not_told_to_unmount_its_disk(environment, tmp_path, monkeypatch) -> None:
+    (tmp_path / "df").write_text("#!/bin/sh\nkill -s STOP $$\n")
+    (tmp_path / "df").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr(host_questions, "GATHER_SECONDS", 9)
+    made = blueprint(tmp_path, 23090)
+    text = hurried(host_questions.look_script([made]))
+    done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, timeout=120)
+    (error,) = preflight.refusals(environment.spec, environment.spec.hosts[0], made, parse(done.stdout.splitlines()))
+    assert error.code == "host-too-slow"
+    assert "disks (slow), listeners (slow), processes (slow)" in error.message
+    assert "umount" not in error.hint
+
+
 def hurried(script: str) -> str:
-    """The same script with deadlines of three seconds: what answers has that long on a busy machine, too."""
-    text, count = re.subn(r'\b(attempt|limit) (\d+|"\$seconds") ', r"\1 3 ", script)
+    """The same script with less patience for what stands still."""
+    text, count = re.subn(r'\b(attempt|limit) (\d+|"\$seconds") ', r"\1 2 ", script)
     assert count == 2
     return text
 

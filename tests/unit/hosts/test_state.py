@@ -61,7 +61,7 @@ def test_families(line: str, family: str) -> None:
 
 
 def test_a_late_part_is_named() -> None:
-    state = parse(["uid\t0\troot", "silent\tdisks\t124", "silent\tpaths\t2", "end"])
+    state = parse(["uid\t0\troot", "silent\tdisks\tlate", "silent\tpaths\t2", "end"])
     assert state.silent == ("disks (late)", "paths (2)")
 
 

@@ -23,6 +23,7 @@ from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
+from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +168,8 @@ def _require_current_guard(host: HostInspection, empty: Collection[Seat]) -> Non
     """Refuse to start a server without data under a guard of an earlier release, which would let it empty its replicas."""
     blueprint, state = host.blueprint_and_state
     names = [one.name for one in blueprint.servers if one.seat in empty]
+    if names and (error := unseen_error(host.spec, blueprint, state)):
+        raise error
     guard = next(file for file in blueprint.files if file.path == blueprint.guard)
     if names and state.path(guard.path).sha256 != sha256_of(guard.content):
         text = f"{subject(host.spec)}: {listed(names)} must start without data, and {guard.path} is not up to date"

@@ -9,12 +9,12 @@ from functools import partial
 from shardwright.app.hosts.run_hosts import HostChange, RunHosts
 from shardwright.app.job import Job
 from shardwright.app.last_copies import hazards_of_stopping, losses_of, refuse_hidden_keys, unsaved_writes
-from shardwright.errors import ShardwrightError
+from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.platforms.hosts.changes.plan import Change
-from shardwright.platforms.hosts.changes.removal import Removal, leftovers, removals, running_servers
+from shardwright.platforms.hosts.changes.removal import Removal, leftovers, remaining_servers, removals, running_servers
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.firewall.refusals import unreadable
 from shardwright.platforms.hosts.script_errors import subject
@@ -38,7 +38,9 @@ class HostRemoval(Job[HostChange]):
         return Plan(self._phases(list(Removal)), self._hazards())
 
     def carry_out(self, phase: Phase[HostChange], progress: PhaseProgress) -> None:
-        """See `Job.carry_out`."""
+        """See `Job.carry_out`. Nothing is deleted on any host until all are seen without servers."""
+        if phase.name != Removal.SERVICES:
+            self.hosts.on_each(_still_running)
         self.hosts.carry_out(phase, progress)
 
     def rest(self, plan: Plan[HostChange]) -> Plan[HostChange]:
@@ -49,6 +51,7 @@ class HostRemoval(Job[HostChange]):
 
     def finish(self) -> None:
         """Say what stays on each host."""
+        self.hosts.on_each(_still_running)
         for host in self.hosts.included:
             left = leftovers(*host.blueprint_and_state, with_data=self._with_data, removed=bool(host.changes))
             self.hosts.session.notes += [f"{host.spec.name}: {text}" for text in left]
@@ -92,3 +95,12 @@ class HostRemoval(Job[HostChange]):
         hazards = tuple(running_servers(*host.blueprint_and_state))
         refusal = missing_consent(hazards, self.hosts.session.request.allow, f"{subject(host.spec)}: the removal")
         return (refusal,) if refusal is not None else ()
+
+
+def _still_running(host: HostInspection) -> Iterable[ShardwrightError]:
+    servers = ", ".join(remaining_servers(*host.blueprint_and_state))
+    if not servers:
+        return ()
+    text = f"{subject(host.spec)}: a removal needs all servers stopped, but these still run: {servers}"
+    hint = "run the same command again; if they stay, something else has started them: end them there with kill PID"
+    return (ApplyError("stop-incomplete", text, hint=hint),)

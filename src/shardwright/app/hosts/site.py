@@ -51,7 +51,7 @@ from shardwright.platforms.hosts.control.try_guards import try_guards
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.platforms.hosts.state import moved_names, preflight
+from shardwright.platforms.hosts.state import moved_names, preflight, unseen_parts
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.left_data import empty_start
@@ -92,6 +92,15 @@ SUPPLIABLE = frozenset(
 )
 """Refusals of a host that the user's own steps before a deploy may remove."""
 FIREWALL_PROOF = "Connect through the firewalls"
+
+_NEEDED_PARTS = {
+    Command.STATUS: unseen_parts.SYSTEM,
+    Command.BACKUP: unseen_parts.SYSTEM,
+    Command.BACKUP_DRILL: unseen_parts.SYSTEM,
+    Command.STOP: unseen_parts.SERVERS,
+    Command.START: unseen_parts.SERVERS,
+}
+"""Verbs that need only some of a host's state. They also work while, for example, the mount for backups hangs."""
 
 
 @contextmanager
@@ -157,8 +166,9 @@ class HostSite(RunHosts):
             guards=partial(try_guards, spec, environment.addresses, self._shell),
             records_keys=partial(write_key_record, spec, self._shell),
         )
-        access = HostAccess(spec, environment.blueprints, self._shell)
-        super().__init__(new_session(environment, self.platform), access, included)
+        session = new_session(environment, self.platform)
+        needed_parts = _NEEDED_PARTS.get(session.request.command, unseen_parts.DEPLOYMENT)
+        super().__init__(session, HostAccess(spec, environment.blueprints, self._shell, needed_parts), included)
 
     def look(self) -> None:
         """See `Site.look`."""

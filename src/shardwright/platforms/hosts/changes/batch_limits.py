@@ -22,12 +22,15 @@ from shardwright.platforms.hosts.changes.plan import Change, Stage, engine_fits
 from shardwright.platforms.hosts.changes.removal import Removal
 from shardwright.platforms.hosts.changes.service_commands import start_seconds
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state.host_questions import GATHER_SECONDS
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.refused_changes import engine_paths
 from shardwright.platforms.hosts.takeover.script import SECONDS as TAKEOVER_SECONDS
 from shardwright.spec.model import HostSpec
 
 LOOK_SECONDS = 90
+INSPECTION_SECONDS = GATHER_SECONDS + 60
+"""For a whole look at a host, with time to say what it has missed."""
 OFFER_SECONDS = 300
 """For the package manager to tell its versions. It may have to fetch its lists first."""
 LOCK_WAIT_SECONDS = 120
@@ -55,6 +58,7 @@ def batch_timeout(found: Sequence[Change], blueprint: Blueprint, wait: int) -> f
     starts = sum(len(c.action.instances) for c in found if isinstance(c.action, StartInstances | RestartInstances))
     stops = any(c.stage is Removal.SERVICES for c in found)
     limit = BATCH_SECONDS + start_seconds(blueprint) * starts
+    limit += GATHER_SECONDS if needs_new_look(found) else 0
     limit += INSTALL_SECONDS + wait if installs else 0
     limit += int(sum(c.action.size for c in found if isinstance(c.action, Seed)) / SLOWEST_DISK)
     limit += int(TAKEOVER_SECONDS) * sum(isinstance(c.action, TakeOver) for c in found)

@@ -17,6 +17,7 @@ from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD, default_data
 from shardwright.platforms.hosts.blueprint.sidecars import remove_sidecars
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.changes.power import is_busy
 from shardwright.platforms.hosts.firewall.changes import removal_changes
 from shardwright.platforms.hosts.repository.changes import remove_pins
 from shardwright.platforms.hosts.state.data_directories import instances_with_data, mark_of
@@ -67,6 +68,17 @@ def running_servers(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
         yield Hazard(HazardKind.STOPS_SERVERS, names, text)
 
 
+def remaining_servers(blueprint: Blueprint, state: HostState) -> Iterator[str]:
+    """The servers that still run, in words. That includes any in a data directory that no service or pidfile names."""
+    for instance in blueprint.instances:
+        directory = state.data_of(instance.name).real
+        pids = [str(p.pid) for p in state.processes if p.version and directory and p.directory == directory]
+        if pids:
+            yield f"{instance.name} (pid {', '.join(pids)})"
+        elif is_busy(instance, blueprint, state):
+            yield instance.name
+
+
 def leftovers(blueprint: Blueprint, state: HostState, *, with_data: bool, removed: bool) -> Iterator[str]:
     """What a removal leaves on the host, and how to remove it by hand, as lines of text.
 
@@ -103,7 +115,7 @@ def _made_here(state: HostState) -> bool:
 def _services(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
     yield from (Change(Removal.SERVICES, text, action) for text, action in remove_sidecars(blueprint, state))
     manager = blueprint.manager
-    running = [i for i in blueprint.instances if is_running(i, state, manager)]
+    running = [i for i in blueprint.instances if is_busy(i, blueprint, state)]
     if manager is ServiceManager.SYSTEMD:
         running += [i for i in blueprint.instances if i not in running and state.unit(i.service).enabled == "enabled"]
     if running:

@@ -35,6 +35,7 @@ from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.parse import parse, with_offers
 from shardwright.platforms.hosts.state.refused_changes import product_switches
+from shardwright.platforms.hosts.state.unseen_parts import DEPLOYMENT, unseen_error
 from shardwright.platforms.hosts.takeover import refusals as takeover
 from shardwright.ports import RequireLock, Shell
 from shardwright.server.host_drift import HostDrift
@@ -124,11 +125,15 @@ class HostInspection:
 
 @dataclass(frozen=True, slots=True)
 class HostAccess:
-    """Inspects and changes the hosts of one spec through `shell`."""
+    """Inspects and changes the hosts of one spec through `shell`.
+
+    A look fails if it has missed one of `needed_parts`, so no caller takes what was not seen for absent.
+    """
 
     spec: ClusterSpec
     blueprints: HostBlueprints
     shell: Shell
+    needed_parts: Collection[str] = DEPLOYMENT
 
     def look(self, inspection: HostInspection) -> None:
         """Read the state of the host and keep it in `inspection`.
@@ -137,7 +142,8 @@ class HostAccess:
             ObservationError: the host can't be inspected.
         """
         before = time.time()
-        output = self.shell.read(inspection.spec, self._questions(inspection.spec), seconds=batch_limits.LOOK_SECONDS)
+        script = self._questions(inspection.spec)
+        output = self.shell.read(inspection.spec, script, seconds=batch_limits.INSPECTION_SECONDS)
         state = parse(output.lines)
         if not state.complete:
             raise unreadable(inspection.spec, "the host could not be checked", output)
@@ -243,6 +249,8 @@ class HostAccess:
 
     def _keep(self, inspection: HostInspection, state: HostState) -> None:
         blueprint = self.blueprints.fitting(inspection.spec, state)
+        if error := unseen_error(inspection.spec, blueprint, state, self.needed_parts):
+            raise error
         inspection.keep(blueprint, with_earlier_offer(blueprint, state, inspection.state))
 
 

@@ -16,11 +16,13 @@ from shardwright.model.takeover import OldFiles
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes import restarts
+from shardwright.platforms.hosts.changes.batch_limits import INSPECTION_SECONDS
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
+from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
 from shardwright.platforms.hosts.takeover.script import SECONDS as TAKEOVER_SECONDS
 from shardwright.ports import Shell
@@ -124,17 +126,19 @@ class HostsSupervisor:
 def observe_hosts(spec: ClusterSpec, blueprints: HostBlueprints, shell: Shell) -> Looks:
     """A function that inspects all hosts of the spec in parallel at its first call, and then returns the same states.
 
-    It raises `ObservationError` ``look-failed``, which names every host that could not be inspected.
+    It raises an `ObservationError` that names every host that could not be inspected.
     """
 
     def look(host: HostSpec) -> ObservedHost | ObservationError:
         try:
-            output = shell.read(host, host_questions.look_script(blueprints.of(host).values()), seconds=LOOK_SECONDS)
+            script = host_questions.look_script(blueprints.of(host).values())
+            output = shell.read(host, script, seconds=INSPECTION_SECONDS)
             state, words = parse(output.lines), " ".join(output.errors)[-200:]
         except ObservationError as error:
             state, words = HostState(), error.message[-200:]
         if state.complete and not state.sudo_refusal:
-            return ObservedHost(host, blueprints.fitting(host, state), state)
+            blueprint = blueprints.fitting(host, state)
+            return unseen_error(host, blueprint, state) or ObservedHost(host, blueprint, state)
         words = state.sudo_refusal or words or "no words"
         text = f"{subject(host)}: shardwright can't find out how its servers were started ({words})"
         return ObservationError("look-failed", text, hint="log in there; the user needs sudo without a password")

@@ -2,8 +2,9 @@
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).
-# One process runs all parts. If it is late, for example because of a hung mount, each missing part runs again in its own process
-# with its own limit. A part that fails then is reported as `silent <part> <exit code>`; the script itself never fails.
+# One process runs all parts. If it is late, each missing part runs again in its own process, for as long as it makes progress.
+# A part that does not finish is reported as `silent <part> <why>`: `late` if it stood still, as on a hung mount; `slow` if the
+# whole look has used up SW_LOOK_SECONDS, as on a host that is short of CPU; else its exit code. The script itself never fails.
 # Every deploy runs it on every host, and most of its time goes into starting processes. So it starts few.
 
 tab='	'
@@ -277,10 +278,10 @@ part_services() {
   if [ -d /run/systemd/system ]; then
     # shellcheck disable=SC2086
     set -- $SW_UNITS
-    {
-      systemctl show -p LoadState,ActiveState,MainPID,UnitFileState,NRestarts,NeedDaemonReload,Result,FragmentPath,DropInPaths -- "$@"
-      echo
-    } | while IFS= read -r line && [ $# -gt 0 ]; do
+    wanted=LoadState,ActiveState,MainPID,UnitFileState,NRestarts,NeedDaemonReload,Result,FragmentPath,DropInPaths
+    # systemctl gives up on a systemd that is too busy to answer. That does not mean that no service runs.
+    properties=$(systemctl show -p "$wanted" -- "$@") || say silent services $?
+    printf '%s\n\n' "$properties" | while IFS= read -r line && [ $# -gt 0 ]; do
       if [ -n "$line" ]; then
         printf 'unit\t%s\t%s\n' "$1" "$line"
         block="${block-} $line "
@@ -363,9 +364,8 @@ process_owner() { # of $pid: sets `uid`, `gid` and `groups`. The real IDs: a use
 is_contained() { [ "$(readlink "/proc/$pid/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; }
 
 as_process() { # <command>...: as the owner of $pid, with limits on time and output
-  # Both limits are longer than those of a part, so a late answer is reported as silence, and not as an empty one.
-  # The second one is for children that keep the pipe open.
-  as_ids "$uid" "$gid" "$groups" timeout -s KILL 20 "$@" | timeout 21 head -c 4096
+  # A late answer ends the part, so that it is reported as silence, and not as an empty answer.
+  as_ids "$uid" "$gid" "$groups" timeout -s KILL 25 "$@" | { timeout 20 head -c 4096 || kill -s KILL $$; }
 }
 
 # The running program is on stdin, because its file may have been replaced, and its owner may not be able to reach it.
@@ -581,9 +581,54 @@ part_disks() {
     }'
 }
 
-attempt() { # <seconds> <part>
-  limit "$1" sh -c "$SELF" gather "$2" </dev/null 2>/dev/null || say silent "$2" $?
+activity() { # <pid>: the ID, state and page faults of that process and of all below it
+  awk -v top="$1" 'BEGIN {
+    for (n = 1; n < ARGC; n++) {
+      if ((getline < ARGV[n]) > 0) { pid = pids[n] = $1; sub(/.*\) /, ""); parent[pid] = $2; row[pid] = $1 " " $8 }
+      close(ARGV[n])
+    }
+    for (n = 1; n < ARGC; n++) {
+      for (pid = pids[n]; pid != top && (pid in parent); pid = parent[pid]) continue
+      if (pid == top) print pids[n], row[pids[n]]
+    }
+  }' /proc/[0-9]*/stat
 }
+
+end_when_stalled() { # <pid> <seconds between two looks at it>
+  before=unknown
+  while sleep "$2"; do
+    # Some awks fail if a process ends while they read its file.
+    now=$(activity "$1") || continue
+    case $now in
+      *' R '* | *' T '*) ;; # it waits for a processor, or was stopped to limit its use of one
+      "$before") kill "$1"; return ;;
+    esac
+    before=$now
+  done
+}
+
+has_time() { # sets `left`, the seconds that remain for the whole look
+  read_first /proc/uptime || first=0
+  : "${deadline:=$((${first%%.*} + SW_LOOK_SECONDS))}"
+  left=$((deadline - ${first%%.*}))
+  [ "$left" -gt 0 ]
+}
+
+attempt() { # <seconds that it may stand still> <part>
+  has_time || { say silent "$2" slow; return; }
+  limit "$left" sh -c "$SELF" gather "$2" </dev/null &
+  worker=$!
+  end_when_stalled "$worker" "$1" >/dev/null &
+  watcher=$!
+  wait "$worker"
+  code=$?
+  kill "$watcher"
+  case $code in
+    0) ;;
+    124 | 137 | 143) if has_time; then say silent "$2" late; else say silent "$2" slow; fi ;;
+    *) say silent "$2" "$code" ;;
+  esac
+} 2>/dev/null
 
 together() { # <part>...: all of them in this process, each named once it is done
   for part in "$@"; do
@@ -598,18 +643,20 @@ together() { # <part>...: all of them in this process, each named once it is don
 }
 
 main() { # <part>...
-  if timeout -k 1 1 true 2>/dev/null; then limit() { timeout -k 1 "$@"; }
-  elif timeout 1 true 2>/dev/null; then limit() { timeout "$@"; }
-  else limit() { shift; "$@"; }; fi
+  has_time
+  # `limit` replaces the subshell that calls it, so that a signal to that process reaches the command.
+  if timeout -k 1 60 true 2>/dev/null; then limit() { exec timeout -k 1 "$@"; }
+  elif timeout 60 true 2>/dev/null; then limit() { exec timeout "$@"; }
+  else limit() { shift; exec "$@"; }; fi
   seen=$(limit 5 sh -c "$SELF" gather together "$@" </dev/null 2>/dev/null)
   printf '%s\n' "$seen"
   SW_SEEN_PIDS=$(each "$seen" one_holder)
   export SW_SEEN_PIDS
   for name in "$@"; do
     case $seen$newline in *"did$tab$name$newline"*) continue ;; esac
-    case $name in base | engine | user | paths | starters) seconds=20 ;; *) seconds=10 ;; esac
-    # A hung mount silences many parts. Their limits together must stay below that of the whole look.
-    case $seen in *"${newline}silent$tab"*"${newline}silent$tab"*) seconds=$((seconds / 2)) ;; esac
+    case $name in base | engine | user | paths | starters) seconds=10 ;; *) seconds=5 ;; esac
+    # A hung mount silences many parts. Do not wait as long for each of them.
+    case $seen in *"${newline}silent$tab"*"${newline}silent$tab"*) seconds=$(((seconds + 1) / 2)) ;; esac
     found=$(attempt "$seconds" "$name")
     printf '%s\n' "$found"
     seen=$seen$newline$found

@@ -28,6 +28,8 @@ from shardwright.platforms.hosts.repository.channel import pin_paths
 REDIS_DEFAULT_PORT = 6379
 OPENSSL = "/usr/bin/openssl"
 """The scripts on hosts use it to talk to servers with TLS."""
+GATHER_SECONDS = 240
+"""How long `gather.sh` goes on while it makes progress. It gives up much sooner on a part that stands still."""
 
 
 @cache
@@ -86,6 +88,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     places.append(data_note_path(first))
     return {
         "SW_CLUSTER": first.cluster,
+        "SW_LOOK_SECONDS": str(GATHER_SECONDS),
         "SW_PACKAGES": _lines(packages),
         "SW_SERVER": first.engine.server,
         "SW_PROGRAM": "yes" if isinstance(source, ProgramSource) else "",

@@ -292,7 +292,7 @@ class HostState:
         unprotected: directories for root's files that another user can replace: path, the directory on its way that
             they can change, and the owner and mode of that.
         key_record: the stored `KeyRecord` of the last deploy; empty if there is none.
-        silent: parts of `gather.sh` that failed or timed out.
+        silent: parts of `gather.sh` that did not finish, each with its reason: ``disks (late)``.
         complete: whether `gather.sh` ran to its end.
     """
 

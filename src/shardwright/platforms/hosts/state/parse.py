@@ -198,7 +198,7 @@ class _Reader:
             user=bool(self.all("user")),
             user_comment=self.one("user")[1],
             group=bool(self.all("group")),
-            silent=tuple(f"{r[0]} ({'late' if r[1] in ('124', '137') else r[1]})" for r in self.all("silent")),
+            silent=tuple(f"{r[0]} ({r[1]})" for r in self.all("silent")),
         )
 
     def _own(self) -> tuple[str, ...]:

@@ -25,7 +25,7 @@ from shardwright.platforms.hosts.state.data_directories import (
 )
 from shardwright.platforms.hosts.state.engine_program import engine_program_refusals
 from shardwright.platforms.hosts.state.engine_support import unsupported
-from shardwright.platforms.hosts.state.host_questions import OPENSSL, parent
+from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import module_refusals
@@ -34,6 +34,7 @@ from shardwright.platforms.hosts.state.noexec import noexec_refusals
 from shardwright.platforms.hosts.state.offers import offer_refusals, package_downgrades
 from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, engine_paths, refused_changes
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
+from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.platforms.hosts.takeover import refusals as takeover
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
@@ -41,8 +42,6 @@ from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
 LEAST_FREE_KIB = 64 * 1024
-NEEDED = ("paths", "instances", "mounts", "disks")
-"""Parts of `gather.sh` that show what is on the host's file systems. If one is missing, nothing may be changed."""
 
 
 def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: HostState) -> tuple[ShardwrightError, ...]:
@@ -86,25 +85,13 @@ def blind_spot(host: HostSpec, blueprint: Blueprint, state: HostState) -> Shardw
     needs_root = blueprint.user is not None
     if needs_root and state.uid != 0:
         return no_root(host, state)
-    if blind := [part for part in state.silent if part.partition(" ")[0] in NEEDED]:
-        return _hanging(who, blueprint, blind)
-    return None
+    return unseen_error(host, blueprint, state)
 
 
 def _unseen(who: str, state: HostState) -> ShardwrightError:
     parts = ", ".join(state.silent) or "everything"
     text = f"{who}: the host could not be checked (late or failed: {parts})"
     return ObservationError("look-failed", text, hint="log in there and check that sh works and that df responds")
-
-
-def _hanging(who: str, blueprint: Blueprint, blind: list[str]) -> ShardwrightError:
-    """The error for a file system that doesn't respond. A deploy would otherwise assume that it has no data."""
-    places = ", ".join(dict.fromkeys(parent(i.data) for i in blueprint.instances))
-    return ObservationError(
-        "storage-silent",
-        f"{who}: a file system does not answer (not seen: {', '.join(blind)}), probably the one of {places}",
-        hint=f"find out which one hangs: timeout 5 df {places}; repair its file server, or: umount -l; then run again",
-    )
 
 
 def _files(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
