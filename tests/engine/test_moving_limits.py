@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit.clusters import assert_kept, fail_over, fill, nodes_of
-from tests.kit.releases import each_release, releases
+from tests.kit.releases import oldest_redis, releases
 from tests.kit.servers import Server
 from tests.kit.slot_moves import (
     SHIFTED,
@@ -32,7 +32,7 @@ from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError
 from shardwright.model.slots import slot_of
-from shardwright.modes.cluster.control import migrate
+from shardwright.modes.cluster.control import migrate, pause_replicas
 from shardwright.modes.cluster.control.converge import converge
 
 pytestmark = pytest.mark.engine
@@ -136,8 +136,7 @@ def test_a_move_continues_after_a_failover_of_source_or_target(tmp_path: Path, b
         assert not made.converge().changed
 
 
-@pytest.mark.long
-@each_release
+@oldest_redis
 def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tmp_path: Path, binary: Path) -> None:
     """Its successor and the target take its slots at once: Redis leaves it without slots then, and drops what it held."""
     with formed(tmp_path, 6, binary=binary) as made:
@@ -218,6 +217,65 @@ def test_a_source_that_dropped_its_keys_and_follows_the_target_gets_them_again(t
         made.converge()
         assert_kept(made, pairs)
         assert source.dbsize() == heir.dbsize() > 0
+        assert_proved_once_calm(made)
+
+
+@releases("redis-7.0", long=("redis-8.0", "redis-8.8"))
+def test_a_failover_of_the_source_takes_no_slots_back_from_a_slow_target(tmp_path, binary, monkeypatch):
+    """The target stands still with its order to take the slots. If it then lost them, it would delete their keys."""
+    move_by_key(monkeypatch)
+    monkeypatch.setattr(pause_replicas, "PAUSE_MS", 60_000)  # on a busy machine, the target may stand still for long
+    with formed(tmp_path, 6, binary=binary) as made:
+        pairs, (port, target_port) = fill(made, 2_000), ends(made)
+        heir = made[made.ports.index(made[made.ports.index(port)].info("replication")["slave0"]["port"])]
+        target = made.servers[made.ports.index(target_port)].process
+        failovers: list[Future] = []
+        # As after an earlier window, it needs no new epoch. Otherwise the node IDs would decide between equal ones.
+        made[made.ports.index(target_port)].execute_command("CLUSTER", "BUMPEPOCH")
+
+        def ask_for_failover() -> object:
+            try:
+                time.sleep(0.2)  # the order reaches the target before the request for its vote
+                reply = heir.execute_command("CLUSTER", "FAILOVER")
+                time.sleep(1)  # enough for an election, unless something holds it back
+                return reply
+            finally:
+                target.send_signal(signal.SIGCONT)
+
+        def freeze(commands: list[tuple[str, ...]]) -> None:
+            if not failovers and any(c[:2] == ("CLUSTER", "SETSLOT") and c[3] == "NODE" for c in commands):
+                target.send_signal(signal.SIGSTOP)
+                failovers.append(pool.submit(ask_for_failover))
+
+        made.topology = shifted(made)
+        with ThreadPoolExecutor(1) as pool:
+            made.converge(transport=Watching(made, before=freeze))
+        assert failovers[0].result()
+        assert_kept(made, pairs)
+        assert_proved_once_calm(made)
+
+
+@pytest.mark.long
+@releases("redis-7.0")
+def test_slots_change_their_owner_only_after_the_source_takes_writes_again(tmp_path, binary):
+    """It holds writes, as it does during a failover that began before its replica was paused."""
+    with formed(tmp_path, 6, binary=binary) as made:
+        pairs, source = fill(made, 600), made[made.ports.index(ends(made)[0])]
+        pauses, waiting_clients = [], []
+
+        def meddle(commands: list[tuple[str, ...]]) -> None:
+            if not pauses and any(c[:2] == ("CLIENT", "PAUSE") for c in commands):
+                pauses.append(source.client_pause(3_000, all=False))
+                pool.submit(source.publish, "probe", "held")
+                wait_for(lambda: source.info()["blocked_clients"], "it holds writes")
+            if any(c[:2] == ("CLUSTER", "SETSLOT") and c[3] == "NODE" for c in commands):
+                waiting_clients.append(source.info()["blocked_clients"])
+
+        made.topology = shifted(made)
+        with ThreadPoolExecutor(1) as pool:
+            made.converge(transport=Watching(made, before=meddle))
+        assert (pauses, set(waiting_clients)) == ([True], {0})
+        assert_kept(made, pairs)
         assert_proved_once_calm(made)
 
 

@@ -23,6 +23,8 @@ REWRITE_AOF: Command = ("BGREWRITEAOF",)
 """Starts a new append-only file from the data in memory. If the server is saving a snapshot, it does so afterwards."""
 FLUSH_FUNCTIONS: Command = ("FUNCTION", "FLUSH", "SYNC")
 """Deletes all functions, which also writes to the replication stream."""
+EMPTY_WRITE: Command = ("FUNCTION", "RESTORE", bytes.fromhex("0a005d9b5c400f7fa2da"), "APPEND")
+"""A write that is replicated, needs no key, and changes nothing. It adds Redis 7.0's FUNCTION DUMP of no functions."""
 LIST_FUNCTIONS: Command = ("FUNCTION", "LIST", "WITHCODE")
 """Changes nothing. `server.function_libraries` parses the reply."""
 

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from shardwright.server.command_calls import calls_in
 from shardwright.server.replies import number
 
-_OF_RESTORES = frozenset({"restore", "function|load"})
+_OURS = frozenset({"restore", "function|load", "function|restore"})
+"""What a restore copies with, and the empty write of a slot move."""
 _ONLY_ADDING = frozenset(
     {
         *("set", "setex", "psetex", "setnx", "mset", "msetnx", "getset", "append", "setrange", "setbit", "bitfield"),
@@ -44,7 +45,7 @@ class WriteCounts:
         """The counts in `INFO stats commandstats`. `writing` are those of its commands that write."""
         calls = {name: counts.run for name, counts in calls_in(info).items()}
         canaries = calls.get("substr", 0)  # see `commands.remove_canary`
-        writes = {name: calls[name] for name in writing if name not in _OF_RESTORES}
+        writes = {name: calls[name] for name in writing if name not in _OURS}
         removals = sum(writes[name] for name in writes.keys() - _ONLY_ADDING)
         lapses = number(info, "expired_keys") + number(info, "evicted_keys")
         commands = number(info, "total_commands_processed")

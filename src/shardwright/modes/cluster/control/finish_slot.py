@@ -67,9 +67,9 @@ def finish_slot(
         send = partial(_migrate, (at.host, at.peer_port), login, number)
         if problem := _empty(step, DatabaseTransport(transport, number), send):
             return problem
-    with paused(replicas, transport) as successors:
-        if successors:
-            return Failure(f"{min(successors)} has taken over from {step.node}")
+    with paused({step.node: replicas}, transport) as obstacles:
+        if obstacles:
+            return Failure(obstacles[step.node])
         return _change_owner(step, transport)
 
 
@@ -107,8 +107,9 @@ def _mark(step: FinishSlot, transport: Transport) -> Failure | None:
 def _change_owner(step: FinishSlot, transport: Transport) -> Failure | None:
     """Make the target the owner, first on the target itself. So a killed run leaves no slot without an owner."""
     owned = set_slot(step.slot, SlotMark.NODE, step.target_id)
-    for node in (step.target, step.node):
-        answer = _one(node, transport, owned)
+    # A server answers us before it writes to the bus. After the PING, the target has sent its claim.
+    for node, command in ((step.target, owned), (step.node, owned), (step.target, ("PING",))):
+        answer = _one(node, transport, command)
         if isinstance(answer, Failure):
             return answer
     return None

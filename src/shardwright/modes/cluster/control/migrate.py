@@ -131,10 +131,10 @@ def _change_owners(
     lanes: Sequence[_Lane], replicas: Mapping[Seat, Collection[Seat]], transport: Transport, pace: BandwidthLimit
 ) -> None:
     """Change the owner of emptied windows, in rounds of their own: no keys of other lanes prolong the pause."""
-    with paused([seat for lane in lanes for seat in replicas.get(lane.source, ())], transport) as successors:
+    with paused({lane.source: replicas.get(lane.source, ()) for lane in lanes}, transport) as obstacles:
         for lane in lanes:
-            if successor := successors.intersection(replicas.get(lane.source, ())):
-                lane.fail(Failure(f"{min(successor)} has taken over from {lane.source}"))
+            if lane.source in obstacles:
+                lane.fail(Failure(obstacles[lane.source]))
         while lanes := [lane for lane in lanes if lane.is_changing_owner]:
             _exchange(lanes, transport, pace)
 
@@ -261,7 +261,8 @@ class _Lane:
         if self._stage == "take":
             return {step.target: name_owner}
         others = [e for e in self.primaries if e not in (step.node, step.target)]
-        return dict.fromkeys([step.node, *others], name_owner)
+        # A server answers us before it writes to the bus. After one more answer, the target has sent its claim.
+        return {**dict.fromkeys([step.node, *others], name_owner), step.target: Unordered([("PING",)])}
 
     def take(self, answers: Sequence[Answer]) -> None:
         """Read the replies and go to the next stage. The first answer is from the source or the target."""
