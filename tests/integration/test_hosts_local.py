@@ -705,6 +705,13 @@ def test_a_server_that_the_kernel_killed_for_lack_of_memory_is_named_and_started
     assert again.proved, again
     assert local.pids() == before
     assert "oom-killed" not in again.out
+    replica = next(p for p in local.ports if client("127.0.0.1", p).info("replication")["role"] == "slave")
+    pid = client("127.0.0.1", replica).info("server")["process_id"]
+    os.kill(pid, signal.SIGKILL)
+    wait_for(lambda: pid not in local.servers())
+    other_cause = local.run()
+    assert other_cause.proved, other_cause
+    assert "oom-killed" not in other_cause.out
 
 
 @pytest.mark.long

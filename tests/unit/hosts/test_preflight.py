@@ -269,10 +269,11 @@ def test_a_server_that_the_kernel_killed(
 ) -> None:
     name = blueprint.instances[0].service
     units = tuple((n, replace(u, **unit) if n == name else u) for n, u in running.units)  # type: ignore[arg-type]
-    found = host_warnings(environment.spec, blueprint, replace(running, units=units, oom_kills=kills))
+    victims = ((999_998, "/system.slice/other.service"), *[(999_999, f"/system.slice/{name}")] * kills)
+    found = host_warnings(environment.spec, blueprint, replace(running, units=units, oom_victims=victims))
     assert [code for code, _ in found] == ["oom-killed"] * bool(words)
     for _, text in found:
         assert text.startswith(f"{blueprint.instances[0].name} ")
         assert words in text
-        assert not kills or f"host has killed {kills} process" in text
+        assert not kills or "host has killed it" in text
         assert "lower maxmemory" in text

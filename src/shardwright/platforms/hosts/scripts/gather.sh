@@ -72,7 +72,12 @@ part_base() {
       if ($1 == "CommitLimit:" || $1 == "Committed_AS:") commit = commit "\t" $2
     }
     if ((getline < "/proc/sys/vm/overcommit_memory") > 0 && $1 == 2) print "commit" commit
-    while ((getline < "/proc/vmstat") > 0) if ($1 == "oom_kill") print "oom-kills\t" $2
+    while ((getline < "/proc/vmstat") > 0) if ($1 == "oom_kill") kills = $2
+    while (kills > 0 && ("dmesg 2>/dev/null" | getline) > 0) {
+      if (!sub(/.*oom-kill:.*,task_memcg=/, "")) continue
+      group = $0; sub(/,task=.*/, "", group); sub(/.*,pid= */, "")
+      print "oom-victim\t" ($0 + 0) "\t" group
+    }
     getline reserved < "/proc/sys/net/ipv4/ip_local_reserved_ports"
     if ((getline < "/proc/sys/net/ipv4/ip_local_port_range") > 0) print "outgoing\t" $1 "\t" $2 "\t" reserved
     while ((getline < "/proc/net/fib_trie") > 0) {

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from shardwright.engines.product import USUAL_CLIENTS
 from shardwright.engines.values import bytes_of
-from shardwright.model.wording import count
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.model import DiskState, HostState
@@ -111,12 +110,12 @@ def _memory_limit(spec: ClusterSpec) -> int:
 
 
 def _killed(blueprint: Blueprint, state: HostState) -> Iterator[str]:
-    """A text for each server that the kernel has killed, or has probably killed, for lack of memory."""
+    """A text for each server that the kernel has killed for lack of memory."""
     for instance in blueprint.instances:
         unit = state.unit(instance.service)
         if unit.result == "oom-kill":
             how = "was killed because the host ran out of memory, says its service manager"
-        elif not state.oom_kills:
+        elif not _is_oom_victim(instance, state):
             continue
         elif unit.restarts:
             how = f"died, and its service manager restarted it ({unit.restarts} times)"
@@ -125,13 +124,20 @@ def _killed(blueprint: Blueprint, state: HostState) -> Iterator[str]:
         else:
             continue
         if unit.result != "oom-kill":
-            killed = count(state.oom_kills, "process", "processes")
-            how += f". The host has killed {killed} for lack of memory since it booted. "
-            how += "If journalctl -k -g oom-kill names this one"
+            how += ". The host has killed it for lack of memory, says dmesg"
         yield (
             f"{instance.name} {how}: lower maxmemory, since saving and copying need memory beside it, have fewer servers "
             "there, or add memory"
         )
+
+
+def _is_oom_victim(instance: Instance, state: HostState) -> bool:
+    """Whether the kernel's log names the server's service, or the process in its pidfile."""
+    last_pid = dict(state.pidfiles).get(instance.name)
+    for pid, cgroup in state.oom_victims:
+        if pid == last_pid or (instance.service and cgroup.endswith(f"/{instance.service}")):
+            return True
+    return False
 
 
 def _died(blueprint: Blueprint, instance: Instance, state: HostState) -> bool:

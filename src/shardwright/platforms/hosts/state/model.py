@@ -232,8 +232,7 @@ class HostState:
         memory_kib, available_kib: MemTotal and MemAvailable.
         commit_kib: CommitLimit and Committed_AS, if the kernel enforces that limit.
         cgroups: for each cgroup of a server that limits memory: process ID, limit, and bytes in use apart from files.
-        oom_kills: processes that the kernel has killed for lack of memory since it booted; in a container, those of the
-            whole machine.
+        oom_victims: ID and cgroup of each process that the kernel's log names as killed for lack of memory.
         files: how many files one of our processes may open at most; 0 if this is unknown or unlimited.
         outgoing: first and last of the ports that the kernel uses for outgoing connections; 0 if unknown.
         reserved: port ranges within `outgoing` that the kernel doesn't use.
@@ -309,7 +308,7 @@ class HostState:
     available_kib: int = 0
     commit_kib: tuple[int, int] | None = None
     cgroups: tuple[tuple[int, int, int], ...] = ()
-    oom_kills: int = 0
+    oom_victims: tuple[tuple[int, str], ...] = ()
     files: int = 0
     outgoing: tuple[int, int] = (0, 0)
     reserved: tuple[tuple[int, int], ...] = ()

@@ -182,7 +182,7 @@ class _Reader:
             available_kib=_number(self.one("available")[0]),
             commit_kib=next(((_number(row[0]), _number(row[1])) for row in self.all("commit")), None),
             cgroups=tuple((_number(row[0]), _number(row[1]), _number(row[2])) for row in self.all("cgroup")),
-            oom_kills=_number(self.one("oom-kills")[0]),
+            oom_victims=tuple((_number(row[0]), row[1]) for row in self.all("oom-victim")),
             files=_number(self.one("files")[0]),
             outgoing=(_number(outgoing[0]), _number(outgoing[1])),
             reserved=tuple((_number(a), _number(b or a)) for a, _, b in _ranges(outgoing[2])),
