@@ -47,7 +47,6 @@ class Reviewed:
         return self.directory / "plan.json"
 
     def wants(self, shards: int) -> None:
-        # The lock on this machine goes by the cluster's name, and other tests of this file may run beside.
         text = SPEC.format(port=self.made.ports[0], shards=shards, ports=", ".join(map(str, self.made.ports)))
         (self.directory / "cluster.yml").write_text(text)
 

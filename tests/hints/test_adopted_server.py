@@ -20,7 +20,7 @@ def test_the_warning_ends_with_the_takeover(tmp_path: Path) -> None:
         port = made.ports[0]
         made.start(port)
         at(port).set("kept", "yes")
-        name = f"old-{port}"  # the lock of a cluster goes by its name
+        name = f"old-{port}"
         adopted = succeeds(f"shardwright adopt 127.0.0.1:{port} --name {name}", project)
         file = tmp_path / "inventories" / name / "cluster.yml"
         file.write_text(re.sub(r"(?m)^engine:.*", "engine: bundled", file.read_text()))

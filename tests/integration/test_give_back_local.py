@@ -71,7 +71,7 @@ def adopted(servers: Configured, *options: object, engine: str = "bundled") -> I
     assert (done := servers.adopt(port, *options)).exit_code == 0, done.output
     text = re.sub(r"(?m)^engine:.*(\n +.*)*", f"engine: {engine}", servers.text)
     text = re.sub(r"(?m)^paths:.*(\n +.*)*", f"paths: {{base: {servers.directory / 'base'}}}", text)
-    made = Environment(servers.home, text.replace("name: taken", f"name: taken-{port}"))  # the lock goes by the name
+    made = Environment(servers.home, text.replace("name: taken", f"name: taken-{port}"))
     try:
         yield Taken(servers, made, port)
     finally:

@@ -90,6 +90,8 @@ def back_up_both(project: Project, times: int) -> tuple[Path, list[Path]]:
 def test_each_keeps_and_gets_its_own_backups(project: Project) -> None:
     production, staging = back_up_both(project, 3)
     assert {*production.parent.iterdir()} == {production, *staging[1:]}
+    preview = project.run("production", "restore", "--from sets --dry")
+    assert ("[backup-of-another]" in preview, f"own {production.name} is used" in preview) == (True, True), preview
     project.run("production", "restore", "--from sets")
     assert project.server("production").get("whose") == "production"
 

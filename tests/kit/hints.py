@@ -33,7 +33,7 @@ class Project:
         self.directory, self.ports = directory, ports
         self.file = directory / HERE / "cluster.yml"
         self.types("shardwright init cache")
-        self.name = f"cache-{ports[0]}"  # the lock of a cluster goes by its name
+        self.name = f"cache-{ports[0]}"
         named = re.sub(r"(?m)^name: cache", f"name: {self.name}", self.file.read_text())
         self.good = re.sub(r"ports: \[.*?\]", f"ports: {[*ports]}", named)
         self.noted: object = None

@@ -56,7 +56,8 @@ def test_timers_and_cron_jobs_have_the_same_times(period: str, cron: str, first:
     assert f"2030-01-{first}:00 UTC" in tool("systemd-analyze", "calendar", "--base-time=2030-01-01 UTC", calendar)
 
 
-def test_systemd_accepts_the_units() -> None:
+def test_systemd_accepts_the_units(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LOGNAME", "backup")  # the units run as this user, and systemd objects to some
     units = backup("", "schedule", ".", "--out", "../units", "--metrics", "m.prom").stdout.split()
     assert len(units) == 4
     assert "shardwright-backup" not in tool("systemd-analyze", "verify", *map(os.path.abspath, units))
