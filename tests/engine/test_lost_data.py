@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import signal
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -132,6 +134,69 @@ def test_a_replica_without_files_serves_nobody_and_is_not_elected_before_its_cop
         made.kill(0)
         wait_for(lambda: made.role(3) == "master", "it is elected now")
         assert keys_of(made, 3) == KEYS
+
+
+@contextmanager
+def guards_frozen(root: Path) -> Iterator[None]:
+    """Freeze the processes that the guard below `root` has left beside its servers."""
+
+    def thaw(pid: int) -> None:
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
+
+    frozen = 0
+    with ExitStack() as stack:
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
+                if any(word.startswith(f"{root}/") and word.endswith("/shardwright-guard") for word in words):
+                    os.kill(int(process.name), signal.SIGSTOP)
+                    stack.callback(thaw, int(process.name))
+                    frozen += 1
+        assert frozen
+        yield
+
+
+@releases("valkey-9.1", long=("redis-7.0", "redis-8.8"))
+@pytest.mark.parametrize("primary", ["restarts", "stays away"])
+def test_a_replica_is_released_if_its_primary_crashes_right_after_the_copy(tmp_path, binary, primary) -> None:
+    """The guard never sees the link while it is up."""
+    with cluster(tmp_path / "host", binary, SNAPSHOTS) as made:
+        made.kill(3)
+        made.delete_files(3)
+        made.client(0).config_set("repl-diskless-sync-delay", 3600)
+        made.start(3)
+        with guards_frozen(tmp_path):
+            made.client(0).config_set("repl-diskless-sync-delay", 0)
+            wait_for(lambda: made.role(3) == "slave" and made.in_step(3), "it has its copy")
+            made.write(0, KEYS)
+            made.kill(0)
+            if primary == "restarts":
+                assert "has taken over" in made.start(0)
+        wait_for(lambda: is_released(made, 3), "the guard has released it")
+        if primary == "restarts":
+            wait_for(lambda: keys_of(made, 0) == KEYS, "the old primary has copied it")
+        assert keys_of(made, 3) == KEYS
+
+
+@releases(long=("valkey-9.1", "redis-7.0", "redis-8.8"))
+def test_a_replica_that_is_promoted_without_a_copy_stays_held(tmp_path: Path, binary: Path) -> None:
+    with cluster(tmp_path / "host", binary, EVERYSEC) as made:
+        fill(made)
+        made.kill(0, 3)
+        made.delete_files(3)
+        made.start(3)
+        wait_for(lambda: made.role(3) == "slave", "it has taken its role")
+        empty = made.client(3)
+        empty.execute_command("CLUSTER FAILOVER TAKEOVER")
+        wait_for(lambda: made.owns(empty, 0), "it takes writes")
+
+        def looks() -> int:
+            return empty.info("commandstats").get("cmdstat_quit", {}).get("calls", 0)
+
+        earlier = looks()
+        wait_for(lambda: looks() > earlier + 3, "the guard has looked again")
+        assert empty.config_get("repl-diskless-sync-delay") == {"repl-diskless-sync-delay": "2147483647"}
 
 
 @oldest_redis

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
@@ -37,6 +38,19 @@ def told(host: LabHost, field: str) -> str:
     with suppress(redis.RedisError):
         return str(client(host.address, 6379).info().get(field))
     return ""
+
+
+@pytest.fixture(autouse=True)
+def evidence(shard: list[LabHost]) -> Iterator[None]:
+    """Print the view and the journal of both servers. pytest shows them if the test has failed."""
+    yield
+    for host in shard:
+        print(f"--- {host.name}")
+        with suppress(redis.RedisError):
+            server = client(host.address, 6379)
+            print(server.info("replication"), server.config_get("repl-diskless-sync-delay"), sep="\n")
+            print(*server.execute_command("CLUSTER NODES").items(), sep="\n")
+        print(host.exec(f"journalctl -q -o short-precise -u {UNIT} -n 100", check=False).stdout)
 
 
 @pytest.mark.parametrize("words", [f"kill --signal=KILL {UNIT}", OOM, f"restart {UNIT}", "reboot"])

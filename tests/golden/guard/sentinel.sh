@@ -721,10 +721,22 @@ await_server() { # COMMAND...: repeats it until it succeeds; fails once the serv
 }
 
 is_due() { # whether the server has its copy, or a deploy has begun to release it
-    talk "$address" "$asked" 'INFO replication' 'CONFIG GET repl-diskless-sync-delay' || return 1
+    talk "$address" "$asked" 'INFO replication' 'INFO stats' 'CONFIG GET repl-diskless-sync-delay' || return 1
     case $(value_of repl-diskless-sync-delay) in
-    '' | 2147483647) printf '%s\n' "$said" | grep -qx master_link_status:up ;;
+    '' | 2147483647) has_copied ;;
     esac
+}
+
+# Reads the answer to INFO. The link may have come and gone between two looks. Then a replica knows since when it is down, and
+# one that was promoted knows how far it had followed. An old snapshot has an offset, too, so the server must have received data.
+has_copied() {
+    printf '%s\n' "$said" | awk -F: '
+        $0 == "master_link_status:up" { up = 1 }
+        $1 == "master_link_down_since_seconds" && $2 >= 0 { was_up = 1 }
+        $0 == "role:master" { promoted = 1 }
+        $1 == "second_repl_offset" && $2 > 1 { followed = 1 }
+        $1 == "total_net_repl_input_bytes" && $2 > 0 { received = 1 }
+        END { exit !(up || (received && (was_up || (promoted && followed)))) }'
 }
 
 has_saved() {
