@@ -171,5 +171,7 @@ def test_a_setting_that_the_first_server_refuses_reaches_no_other(whole: Machine
     finally:
         whole.more = usual
     lengths = [whole.at(port).config_get("slowlog-max-len")["slowlog-max-len"] for port in whole.ports]
+    tell(whole, "p r1 r2", "CONFIG SET slowlog-max-len 128")  # the next test would find that drift
+    await_clean(whole)
     assert lengths[0] == "128", "the primary is not the first"
     assert lengths.count("128") >= 2
