@@ -12,6 +12,7 @@ import pytest
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulations import deploy, judge, planned
 from tests.kit.strategies import topology
+from tests.kit.transports import Wrapping
 from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_running_cluster import quick, running
 
@@ -124,3 +125,23 @@ def test_a_run_that_is_killed_after_any_effect_is_finished_by_the_next(majority)
         if finished:
             break
     assert effects > 5
+
+
+def test_the_guard_and_a_deploy_release_a_replica_at_the_same_time():
+    """The guard has read the delay before the deploy sets it, and writes its own value right after."""
+    wanted = quick(topology(3, 1))
+    cluster = running(wanted)
+    replica = cluster[wanted.shards[0].members[1]]
+    replica.settings |= HOLD
+    late_writes = [{"repl-diskless-sync-delay": "5"}]
+
+    class BesideTheGuard(Wrapping):
+        def ask(self, requests, *, timeout):
+            answers = super().ask(requests, timeout=timeout)
+            if late_writes and replica.settings["repl-diskless-sync-delay"] == "0":
+                replica.settings |= late_writes.pop()
+            return answers
+
+    converge(wanted, RunContext(BesideTheGuard(cluster.transport()), cluster.clock, cluster.prober()))
+    assert late_writes == []
+    assert judge(wanted, cluster) == []

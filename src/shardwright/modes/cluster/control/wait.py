@@ -48,6 +48,7 @@ from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.loop_watch import LoopWatch
 from shardwright.modes.replication.control.stopped_servers import Downtime
+from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.watch_first_server import SettingsTrial
 from shardwright.ports import Answer, Command
@@ -303,6 +304,9 @@ def _configured(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet
             unmet[step.node] = "does not answer"
             continue
         view = node.view
+        # The guard may release a replica at the same time, with the configured delay. Any delay that ends will do.
+        if step.temporary and step.setting == COPY_DELAY and COPY_DELAY in view.settings and not is_held(view):
+            continue
         if differing_settings({step.setting: step.value}, view.settings, view.product, view.version):
             unmet[step.node] = f"{step.setting} is {view.settings.get(step.setting)!r}, wanted {step.value!r}"
         elif step.setting == "appendonly" and step.value == "yes" and (not view.aof_enabled or view.load.rewrite):
