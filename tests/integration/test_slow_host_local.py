@@ -6,29 +6,17 @@ import subprocess
 
 import pytest
 from tests.kit.environments import client
-from tests.kit.local_cluster import claimed
+from tests.kit.local_cluster import STANDALONE, claimed
 from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
-SPEC = """\
-name: {name}
-engine: bundled
-mode: standalone
-hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: [{port}]}}]
-ssh: {{sudo: false}}
-service_manager: direct
-user: ""
-paths: {{base: ./base}}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-"""
-
 
 @pytest.fixture
 def local(tmp_path):
     with claimed(tmp_path) as made:
-        made.write(SPEC.format(name=made.name, port=made.ports[0]))
+        made.write(STANDALONE.format(name=made.name, port=made.ports[0]))
         assert (done := made.shardwright("deploy", ".")).code == 0, done
         client("127.0.0.1", made.ports[0]).set("kept", "1")
         yield made

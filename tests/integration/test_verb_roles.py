@@ -8,23 +8,12 @@ import pytest
 import redis
 from tests.kit.ansible_runs import Played
 from tests.kit.environments import CANARY, client
-from tests.kit.local_cluster import claimed
+from tests.kit.local_cluster import STANDALONE, claimed
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
 KEYS = {f"key:{number}": str(number) for number in range(500)}
 CONSENT = ("-e", "shardwright_allow=stops-servers")
-STANDALONE = """\
-name: {name}
-mode: standalone
-engine: bundled
-hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: [{port}]}}]
-ssh: {{sudo: false}}
-service_manager: direct
-user: ""
-paths: {{base: ./base}}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-"""
 
 
 @pytest.fixture(scope="module")

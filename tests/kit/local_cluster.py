@@ -30,6 +30,17 @@ paths: {{base: ./base}}
 security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
 {more}
 """
+STANDALONE = """\
+name: {name}
+mode: standalone
+engine: bundled
+hosts: [{{name: here, address: 127.0.0.1, connect: "@local", ports: [{port}]}}]
+ssh: {{sudo: false}}
+service_manager: direct
+user: ""
+paths: {{base: ./base}}
+security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
+"""
 
 
 class Local(Environment):

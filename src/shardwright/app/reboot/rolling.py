@@ -175,7 +175,7 @@ class RollingReboot(Job[RebootStep]):
         """Like `Maintenance.settle`. The shards of the host `name` also have their copies on disk then."""
         groups = self.servers.settle(excused)
         for _ in range(TRIES):
-            shards = [group for group in groups if len(group.beyond(name)) < len(group.members)]
+            shards = _shards_on(name, groups)
             views = {member.seat: member.view for group in shards for member in group.members}
             if not unsaved(views):
                 return groups
@@ -342,7 +342,7 @@ class RollingReboot(Job[RebootStep]):
 
     def _await_replicas(self, name: str, progress: PhaseProgress) -> None:
         groups = self._settle_on_disk(name, excused="")
-        shards = [group for group in groups if len(group.beyond(name)) < len(group.members)]
+        shards = _shards_on(name, groups)
         wanted = {replica.seat: group.primary.offset for group in shards for replica in group.replicas}
 
         def lag() -> str:
@@ -356,3 +356,8 @@ class RollingReboot(Job[RebootStep]):
             return ApplyError("wait-timed-out", f"after {CATCH_UP_LIMIT:.0f} s, {detail}", hint=LOOK_CLOSER)
 
         Wait(self.context.clock, CATCH_UP_LIMIT, progress=progress.progress, phase=progress.name).until(lag, timed_out)
+
+
+def _shards_on(name: str, groups: Sequence[Group]) -> list[Group]:
+    """The shards that have a member on this host."""
+    return [group for group in groups if len(group.beyond(name)) < len(group.members)]
