@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.test_lost_data_local import at, await_disks, data_of, power_cut
+from tests.integration.test_lost_data_local import at, await_disks, data_of, kill_all
 from tests.kit.environments import CANARY
 from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed
@@ -35,7 +35,7 @@ class Outage:
         at(self.port).save()
         self.client().mset_nonatomic(self.keys)
         await_disks(made.ports)
-        power_cut(made)
+        kill_all(made)
 
     def client(self) -> redis.RedisCluster:
         return redis.RedisCluster("127.0.0.1", self.made.ports[0], password=CANARY, decode_responses=True)

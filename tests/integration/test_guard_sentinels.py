@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from tests.integration.test_lost_data_local import KEYS, STOP, USERS, at, await_disks, data_of, power_cut
+from tests.integration.test_lost_data_local import KEYS, STOP, USERS, at, await_disks, data_of, kill_all
 from tests.integration.test_sentinels_local import LIMIT, Deployment, is_proved
 from tests.kit.aside import garble, keys_in, put_back, sets_of
 from tests.kit.hints import advised
@@ -77,7 +77,7 @@ def test_a_running_replica_takes_over_from_a_snapshot_of_a_stopped_primary(made:
 
 def test_a_deploy_helps_a_crashed_primary_that_too_few_sentinels_replace(made: Deployment, monkeypatch) -> None:
     primary = made.primary()
-    power_cut(made)
+    kill_all(made)
     service(made, "start", *(port for port in made.ports if port != primary), primary + 20_000)
     with monkeypatch.context() as patch:
         patch.setenv("SHARDWRIGHT_ASK_SECONDS", "2")
@@ -88,7 +88,7 @@ def test_a_deploy_helps_a_crashed_primary_that_too_few_sentinels_replace(made: D
 
 def test_a_damaged_primary_and_a_damaged_replica_copy_the_whole_one(made: Deployment) -> None:
     primary, (replica, whole) = made.primary(), made.replicas()
-    power_cut(made)
+    kill_all(made)
     for port in (primary, replica):
         garble(data_of(made, port))
     said = "".join(service(made, "start", "all") for _ in range(2))

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 import redis
 from tests.integration.test_sentinels_local import Deployment, is_proved
-from tests.kit.bad_disks import at, await_disks, data_of, delete_files, power_cut, reinstall
+from tests.kit.bad_disks import at, await_disks, data_of, delete_files, kill_all, reinstall
 from tests.kit.environments import CANARY
 from tests.kit.hints import advised
 from tests.kit.local_cluster import Local, claimed
@@ -66,7 +66,7 @@ class TestCluster:
         later = dict.fromkeys(KEYS, "later")
         self.whole(made).mset_nonatomic(later)
         await_disks(made.ports)
-        power_cut(made)
+        kill_all(made)
         shutil.rmtree(data_of(made, primary) / "appendonlydir")
         assert (done := made.shardwright("deploy", ".")).proved, done
         assert self.found(made) == later
@@ -75,7 +75,7 @@ class TestCluster:
     @pytest.mark.long
     def test_a_start_with_two_emptied_primaries_is_red_and_its_hints_bring_all_keys_back(self, made: Local) -> None:
         *emptied, _ = self.shards(made)
-        power_cut(made)
+        kill_all(made)
         for primary, _ in emptied:
             delete_files(made, primary)
             (data_of(made, primary) / "nodes.conf").unlink()
@@ -98,7 +98,7 @@ class TestCluster:
         await_disks(made.ports)
         expected = later | {key: KEYS[key] for key in at(lost[0]).keys("k*")}
         held = at(replica).dbsize()
-        power_cut(made)
+        kill_all(made)
         for port in (*lost, primary):
             reinstall(made, port)
 
@@ -164,7 +164,7 @@ class TestSentinels:
     def test_a_deploy_after_a_power_cut_and_two_reinstalled_hosts(self, made: Deployment) -> None:
         """One Sentinel is left, and can't replace the primary that it names."""
         primary, (reinstalled, whole) = made.primary(), made.replicas()
-        power_cut(made)
+        kill_all(made)
         for port in (primary, reinstalled):
             reinstall(made, port)
             reinstall(made, port + 20_000)

@@ -22,7 +22,7 @@ from tests.kit.bad_disks import (
     damage,
     data_of,
     delete_files,
-    power_cut,
+    kill_all,
     put_snapshot_back,
     reinstall,
     take_snapshot,
@@ -87,7 +87,7 @@ def outage(made: Local | Deployment, kind: str) -> None:
     if kind == "stop":
         assert (done := made.shardwright(*STOP)).code == 0, done
     else:
-        power_cut(made)
+        kill_all(made)
 
 
 def pid_of(made: Local | Deployment, port: int) -> int:
@@ -129,7 +129,7 @@ class TestCluster:
         take_snapshot(made, older)
         time.sleep(0.3)
         cluster.write(NEW)
-        power_cut(made)
+        kill_all(made)
         put_snapshot_back(made, older)
         damage(made, damaged)
 
@@ -168,7 +168,7 @@ class TestCluster:
         take_snapshot(made, primary)
         time.sleep(0.3)
         cluster.write(NEW)
-        power_cut(made)
+        kill_all(made)
         put_snapshot_back(made, primary)
         played = Played(made.directory, made.spec(QUICK)).play("--skip-tags", "storage")
         assert (played.code, cluster.values()) == (0, NEW), played
@@ -192,7 +192,7 @@ class TestCluster:
         Deployment.kill(made, replica)
         time.sleep(0.3)
         at(primary).flushall()
-        power_cut(made)
+        kill_all(made)
         assert (done := cluster.run("deploy")).proved, done
         assert cluster.values() == {key: value for key, value in OLD.items() if key not in deleted}
 
@@ -206,7 +206,7 @@ class TestCluster:
         wait_for(lambda: at(former).info().get("master_link_status") == "up", "the former primary follows")
         time.sleep(0.3)
         cluster.write(NEW)
-        power_cut(made)
+        kill_all(made)
         put_snapshot_back(made, promoted)
         cluster.recovers()
 
@@ -218,7 +218,7 @@ class TestCluster:
         take_snapshot(made, older)
         time.sleep(0.3)
         cluster.write(NEW)
-        power_cut(made)
+        kill_all(made)
         put_snapshot_back(made, older)
         delete_files(made, primary)
         (data_of(made, primary) / "nodes.conf").unlink()
@@ -256,7 +256,7 @@ class TestCluster:
         take_snapshot(made, primary)
         time.sleep(2.5)
         cluster.write(NEW)
-        power_cut(made)
+        kill_all(made)
         put_snapshot_back(made, primary)
         start_alone(made, primary, replica, *(port for shard in others for port in shard))
 
@@ -281,7 +281,7 @@ class TestCluster:
         Deployment.kill(made, replica)
         time.sleep(35)
         cluster.write(dict.fromkeys(OLD, "new"), [port for port in made.ports if port != replica])
-        power_cut(made)
+        kill_all(made)
         reinstall(made, primary)
 
         refused = cluster.run("deploy")
@@ -356,7 +356,7 @@ class TestSentinels:
         primary, older = made.primary(), min(made.replicas())
         take_snapshot(made, older)
         self.write(made)
-        power_cut(made)
+        kill_all(made)
         put_snapshot_back(made, older)
         lose(made, primary)
         self.recovers(made)
@@ -365,7 +365,7 @@ class TestSentinels:
     def test_two_equal_replicas_need_no_choice_even_without_sentinels(self, made: Deployment) -> None:
         primary = made.primary()
         self.write(made)
-        power_cut(made)
+        kill_all(made)
         for port in (primary, *(port + 20_000 for port in made.ports)):
             reinstall(made, port)
         self.recovers(made)

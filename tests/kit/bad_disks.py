@@ -64,7 +64,8 @@ def await_disks(ports: list[int]) -> None:
             assert primary.waitaof(1, replicas, 4000) == [1, replicas]
 
 
-def power_cut(made) -> None:
+def kill_all(made) -> None:
+    """Kill all servers at once. They lose nothing that they have written: for that, see `power.py`."""
     pids = [file.read_text().strip() for file in made.base.glob("run/*/*/server.pid")]
     made.end()
     wait_for(lambda: not any(Path("/proc", pid, "cwd").exists() for pid in pids), "all have ended")

@@ -14,7 +14,7 @@ from functools import partial
 import pytest
 from tests.kit import clients, modules, official_images, releases
 from tests.kit.grafana_schema import grafana_schema
-from tests.kit.lab import Lab, LabError, Unavailable, guest, root, rpms
+from tests.kit.lab import Lab, LabError, Unavailable, disk, guest, root, rpms
 from tests.kit.lab.added_layers import STAND_IN, STAND_IN_DNF5
 
 
@@ -32,6 +32,7 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
         return
     for suite in ("bookworm", STAND_IN, *[STAND_IN_DNF5] * long):
         yield f"hosts with {suite}", partial(root.ensure_layers, suite)
+    yield "disks with XFS", partial(disk.require_file_system, "xfs")
     yield "tools for RPMs", rpms.install_rpm_tools
     yield "User-Mode Linux", guest.install_guest_tools
     yield "an NFS server", guest.install_nfs_server

@@ -110,14 +110,17 @@ class Lab:
             self._write_known_hosts()
         return [self.host(number) for number in range(1, count + 1)]
 
-    def fresh(self, count: int = 6, suite: str = "bookworm") -> list[LabHost]:
-        """Start hosts h1 to h`count` as if newly installed. Stops all other hosts."""
+    def fresh(self, count: int = 6, suite: str = "bookworm", file_system: str = "") -> list[LabHost]:
+        """Start hosts h1 to h`count` as if newly installed. Stops all other hosts.
+
+        With a `file_system`, ext4 or xfs, each gets a disk of its own, as `cut_power` needs it.
+        """
         with self._changing():
             layers = ensure_layers(suite, self._say).paths()
             self._network().up()
             more = [number for number in self._numbers() if number > count]
             self._each(more, lambda number: self._machine(number).kill())
-            self._each(range(1, count + 1), lambda number: self._create(number, suite, layers))
+            self._each(range(1, count + 1), lambda number: self._create(number, suite, layers, file_system))
             self._write_known_hosts()
         return [self.host(number) for number in range(1, count + 1)]
 
@@ -132,8 +135,8 @@ class Lab:
                 self._host_key(number).unlink()
 
             def one(number: int) -> None:
-                suite = self._machine(number).record().suite
-                self._create(number, suite, ensure_layers(suite, self._say).paths())
+                record = self._machine(number).record()
+                self._create(number, record.suite, ensure_layers(record.suite, self._say).paths(), record.file_system)
 
             self._each(numbers, one)
 
@@ -150,6 +153,29 @@ class Lab:
         for host in hosts:
             self.faults.isolate(host)
             self._machine(self._number(host)).kill()
+
+    def cut_power(self, *hosts: LabHost | str) -> None:
+        """Cut the power of running hosts at the same moment. Unlike `stop`, this loses all that they have not synced."""
+        numbers = [self._number(host) for host in hosts]
+        disks = {number: self._machine(number).disk for number in numbers}
+        if None in disks.values():
+            raise LabError('a power cut needs hosts with disks of their own: use fresh(count, file_system="ext4")')
+
+        def one(number: int) -> None:
+            self._machine(number).kill()
+            disks[number].recover()
+
+        with self._changing():
+            # Nobody may hear from a host whose disk has failed.
+            network = self._network()
+            run("ip", "-batch", "-", stdin="".join(f"link set {network.port(number)} down\n" for number in numbers))
+            self._each(numbers, lambda number: disks[number].cut())
+            self._each(numbers, one)
+
+    def power_on(self, *hosts: LabHost | str) -> None:
+        """Like `start`, but does not wait for the boot: its units may wait for other hosts, or fail."""
+        with self._changing():
+            self._each([self._number(host) for host in hosts], lambda number: self._machine(number).power_on())
 
     def start(self, *hosts: LabHost | str) -> None:
         """Boot stopped hosts with their old disks."""
@@ -230,11 +256,11 @@ class Lab:
             machine.kill()
             machine.boot()
 
-    def _create(self, number: int, suite: str, layers: list[str]) -> None:
+    def _create(self, number: int, suite: str, layers: list[str], file_system: str = "") -> None:
         machine = self._machine(number)
         machine.home.mkdir(parents=True, exist_ok=True)
         machine.discard(keep_key=True)
-        machine.create(suite, layers, self._host_key(number))
+        machine.create(suite, layers, self._host_key(number), file_system)
         wait_for(lambda: _answers(machine), 30, f"sshd of {machine.name}")
 
     def _host_key(self, number: int) -> Path:

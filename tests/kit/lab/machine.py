@@ -21,6 +21,7 @@ from pathlib import Path
 
 from tests.kit.lab.cgroups import CGROUPS, is_version_2, limit_memory, memory_root
 from tests.kit.lab.common import LabError, run, wait_for
+from tests.kit.lab.disk import Disk
 from tests.kit.lab.network import Network
 
 MEMORY_VARIABLE = "SHARDWRIGHT_LAB_MEM"
@@ -50,6 +51,7 @@ class Record:
     layers: list[str] = field(default_factory=list)
     disks: dict[str, str] = field(default_factory=dict)
     booted: bool = False
+    file_system: str = ""
 
 
 class Machine:
@@ -76,6 +78,17 @@ class Machine:
         draft = self._record.with_suffix(".new")
         draft.write_text(json.dumps(asdict(record)))
         draft.rename(self._record)
+
+    @property
+    def disk(self) -> Disk | None:
+        """The disk under the host's root, if it has one of its own."""
+        kind = self.record().file_system
+        return Disk(self.home / "disks/root", kind) if kind else None
+
+    @property
+    def files(self) -> Path:
+        """The files that the host has written: the upper layer of its root. Change them only while it is down."""
+        return (self.disk.path if self.disk else self.home) / "upper"
 
     def supervisor(self) -> int | None:
         """The process ID of the host's supervisor; None if it does not run.
@@ -108,21 +121,26 @@ class Machine:
 
     # --- life ----------------------------------------------------------------------------------
 
-    def create(self, suite: str, layers: Sequence[str], host_key: Path | None) -> None:
+    def create(self, suite: str, layers: Sequence[str], host_key: Path | None, file_system: str = "") -> None:
         """Create a new host on these layers and boot it. Deletes an existing one.
 
         `host_key` is its ssh host key, and it also gets a new identity. With None, the layers must already have both.
         """
         self.kill()
         self._drop_disks()
-        for name in ("upper", "work"):
-            shutil.rmtree(self.home / name, ignore_errors=True)
-            (self.home / name).mkdir(parents=True)
-        self.remember(Record(suite, list(layers)))
+        self.home.mkdir(parents=True, exist_ok=True)
+        self.remember(Record(suite, list(layers), file_system=file_system))
+        if self.disk:
+            self.disk.create()
+        for folder in (self.files, self.files.with_name("work")):
+            shutil.rmtree(folder, ignore_errors=True)
+            folder.mkdir()
         self.mount()
         if host_key is not None:
             self._identify(host_key)
         self.boot()
+        if self.disk:
+            self.disk.sync()
         record = self.record()
         record.booted = True
         self.remember(record)
@@ -149,7 +167,11 @@ class Machine:
             return
         self.merged.mkdir(exist_ok=True)
         lower = ":".join(self.record().layers)
-        options = f"lowerdir={lower},upperdir={self.home}/upper,workdir={self.home}/work"
+        options = f"lowerdir={lower},upperdir={self.files},workdir={self.files.with_name('work')}"
+        if self.disk:
+            self.disk.mount()
+            run("mount", "-t", "overlay", "overlay", "-o", options, self.merged)
+            return
         # With `volatile`, no sync waits for the disk. It leaves a mark that refuses the next mount.
         shutil.rmtree(self.home / "work/work/incompat", ignore_errors=True)
         volatile = ",volatile" * (tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (5, 10))
@@ -161,6 +183,11 @@ class Machine:
         Raises:
             LabError: the host does not boot, or some units failed. The message names them.
         """
+        self.power_on()
+        self._await_running()
+
+    def power_on(self) -> None:
+        """Begin to boot with the current disk, and return at once."""
         self.mount()
         self.network.plug(self.number)
         (self.home / "pid").unlink(missing_ok=True)
@@ -182,7 +209,7 @@ class Machine:
                 env=env,
                 check=True,
             )
-        self._await_running()
+        wait_for(pid.exists, BOOT_LIMIT, f"the supervisor of {self.name}")
 
     def _nspawn(self) -> list[str]:
         disks = [f"--bind={disk}:{path}" for path, disk in self.record().disks.items()]
@@ -227,7 +254,7 @@ class Machine:
             return ""
 
     def kill(self) -> None:
-        """Kill all processes of the host at once, like a power failure, and disconnect its network."""
+        """Kill all processes of the host at once, and disconnect its network. Its page cache stays."""
         leader, supervisor = self.leader(), self.supervisor()
         for pid in (supervisor, leader):
             if pid is not None:
