@@ -12,6 +12,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from tests.golden.test_guard import header_of
 from tests.kit.specs import SPECS, blueprint_of
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
@@ -49,6 +50,8 @@ def summary(found: Blueprint) -> str:
 def test_every_file_is_as_it_was(name: str) -> None:
     found = blueprint_of(SPECS[name]())
     texts = {"SUMMARY": summary(found)} | {f.path.lstrip("/"): f.content for f in found.files}
+    guard = found.guard.lstrip("/")
+    texts[guard] = header_of(texts[guard])
     root = GOLDEN / name
     if os.environ.get("SHARDWRIGHT_UPDATE_GOLDEN"):
         shutil.rmtree(root, ignore_errors=True)

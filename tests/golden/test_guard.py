@@ -1,4 +1,4 @@
-"""The guard with Sentinels, word for word, and shellcheck on the scripts that are in no other golden file.
+"""The header of the guard with Sentinels, word for word, and shellcheck on each guard as a whole.
 
 To change it on purpose: SHARDWRIGHT_UPDATE_GOLDEN=1.
 """
@@ -45,14 +45,21 @@ def guard_in_pods(mode: str) -> str:
     return next(one["data"]["guard.sh"] for one in objects if one["kind"] == "ConfigMap")
 
 
+def header_of(guard: str) -> str:
+    """The generated lines. The rest are the plain files of `templates/sh`."""
+    return guard[guard.index("\ncluster=") + 1 : guard.index("\n# --- ")]
+
+
 def test_the_guard_with_sentinels_is_as_it_was() -> None:
-    text = guard_on_hosts("sentinel", 3)
+    text = header_of(guard_on_hosts("sentinel", 3))
     if os.environ.get("SHARDWRIGHT_UPDATE_GOLDEN"):
         GOLDEN.write_text(text, "utf-8")
     assert text == GOLDEN.read_text("utf-8")
 
 
 SCRIPTS = {
+    "cluster": lambda: guard_on_hosts("cluster", 6),
+    "sentinel": lambda: guard_on_hosts("sentinel", 3),
     "standalone": lambda: guard_on_hosts("standalone", 1),
     "cluster in pods": lambda: guard_in_pods("cluster"),
     "sentinel in pods": lambda: guard_in_pods("sentinel"),

@@ -39,7 +39,15 @@ class _Root(jinja2.BaseLoader):
             raise jinja2.TemplateNotFound(template) from None
         except UnicodeDecodeError as error:
             raise _error("template-not-utf8", template, f"byte {error.start} is not UTF-8", "UTF-8 text") from None
-        return text.replace("\r\n", "\n"), str(path), lambda: True
+        text = text.replace("\r\n", "\n")
+        return _verbatim(text) if path.suffix == ".sh" else text, str(path), lambda: True
+
+
+def _verbatim(script: str) -> str:
+    """A plain shell file as a template. Its first line only tells shellcheck how to check it alone."""
+    if script.startswith("# shellcheck shell="):
+        script = script.partition("\n")[2]
+    return "{% raw %}" + script + "{% endraw %}"
 
 
 class Renderer:

@@ -16,7 +16,7 @@ from shardwright.platforms.hosts.changes.plan import Change, Stage
 
 
 def test_no_script_gives_sync_a_file_without_an_option() -> None:
-    scripts = [*(ROOT / "src").rglob("*.sh"), *(ROOT / "templates").rglob("*.sh.j2")]
+    scripts = [*(ROOT / "src").rglob("*.sh"), *(ROOT / "templates").rglob("*.sh*")]
     calls = [call for script in scripts for call in re.findall(r"""\bsync (?:-|["'$./]).*""", script.read_text())]
     assert len(calls) > 10
     assert [call for call in calls if re.search(r"""\bsync ["'$./]""", call)] == []

@@ -26,7 +26,7 @@ def collected() -> dict[str, set[str]]:
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
     found: dict[str, set[str]] = module.collect(PACKAGE)
-    for file in (*PACKAGE.rglob("*.sh"), *(ROOT / "templates").rglob("*.sh.j2")):
+    for file in (*PACKAGE.rglob("*.sh"), *(ROOT / "templates").rglob("*.sh*")):
         for code in re.findall(r"\b(?:refuse |shardwright: \[)([a-z]+(?:-[a-z]+)+)", file.read_text(encoding="utf-8")):
             found.setdefault(code, set()).add(file.name)
     return found

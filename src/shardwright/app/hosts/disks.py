@@ -83,7 +83,7 @@ def set_aside(site: RunHosts, seats: Collection[Seat]) -> None:
 def _script(blueprint: Blueprint, verbs: dict[Instance, DiskVerb]) -> str:
     """Runs each verb as the user of the servers. Each line of the output starts with the port of its server."""
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
-    lines = [f"user={user}", render("sh/as_user.sh.j2", {}), "cd /"]
+    lines = [f"user={user}", render("sh/as_user.sh", {}), "cd /"]
     for one, verb in verbs.items():
         command = shlex.join(disk_command(verb, one.data, blueprint.engine.server))
         lines.append(f"as_user {command} </dev/null | sed 's/^/{one.endpoint.port} /'")

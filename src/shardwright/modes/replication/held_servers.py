@@ -1,7 +1,7 @@
 """Recognises a server that the guard has started without data, and holds. Pure.
 
 A held server feeds no replica. If it is a replica itself, it also serves no client and can't be elected, and the guard
-releases it after its first full copy. Only a plan releases a held primary. `templates/sh/hold.sh.j2` has the settings.
+releases it after its first full copy. Only a plan releases a held primary. `templates/sh/guard/hold.sh` has the settings.
 """
 
 from __future__ import annotations

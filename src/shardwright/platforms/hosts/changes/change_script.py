@@ -109,7 +109,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     if any(isinstance(c.action, FirewallChange) for c in changes):
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     if any(isinstance(c.action, TryModules) for c in changes):
-        library += [render("sh/as_user.sh.j2", {}), script_text("modules.sh")]
+        library += [render("sh/as_user.sh", {}), script_text("modules.sh")]
     library += [takeover.library()] if any(isinstance(c.action, TakeOver) for c in changes) else []
     return "\n".join([*library, *steps, f"printf '{_STATE}\\n'", look, "exit 0"])
 
@@ -127,7 +127,7 @@ def repository_scripts(family: str) -> tuple[str, str]:
 def seed_library(blueprint: Blueprint) -> str:
     """The shell functions of `Seed`."""
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
-    return f"user={user}\n{render('sh/as_user.sh.j2', {})}\n{script_text('seed.sh')}"
+    return f"user={user}\n{render('sh/as_user.sh', {})}\n{script_text('seed.sh')}"
 
 
 def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, errors: Iterable[str]) -> BatchResult:

@@ -55,4 +55,4 @@ def last_roles_script(blueprint: Blueprint) -> str:
     """A script that prints the port of each server, and how it has ended. See `last_role.sh`."""
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
     calls = (shlex.join(("last_role", str(one.endpoint.port), one.data)) for one in blueprint.servers)
-    return "\n".join((f"user={user}", render("sh/as_user.sh.j2", {}), script_text("last_role.sh"), *calls))
+    return "\n".join((f"user={user}", render("sh/as_user.sh", {}), script_text("last_role.sh"), *calls))

@@ -61,7 +61,7 @@ def measure(
     """
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
     script = f"SW_DIRECTORY={shlex.quote(path)} SW_AGAIN={int(again)}\n{script_text('storage.sh')}"
-    run = f"user={user}\n{render('sh/as_user.sh.j2', {})}\nas_user sh -c {shlex.quote(script)}\n"
+    run = f"user={user}\n{render('sh/as_user.sh', {})}\nas_user sh -c {shlex.quote(script)}\n"
     try:
         output = access.shell.read(host, run, seconds=SECONDS)
     except ObservationError as error:

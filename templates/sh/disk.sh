@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- what a data directory holds -------------------------------------------------------------------------------------------
 
 # The guard uses these functions, and so does a run that compares the copies of a shard. They run as the user of the server, and

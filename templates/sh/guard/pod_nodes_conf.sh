@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- a pod whose nodes.conf is damaged or lost -----------------------------------------------------------------------------
 
 # A pod has no copy of the file. But the other servers know which node has the address of its Service, and which slots. With their
@@ -45,7 +46,7 @@ ask_pods() { # PORT: prints `pod`, and whether it belongs to this shard, before 
 #   unclear   servers are silent or disagree
 list_of_peers() { # PORT
     case $("$server" --version) in *' v=7.0.'*) with_shards=0 ;; *) with_shards=1 ;; esac
-    awk -v own="$(setting cluster-announce-ip)" -v port="$1" -v with_shards="$with_shards" '
+    awk -v own="$(setting cluster-announce-ip)" -v port="$1" -v exposed="$exposed" -v with_shards="$with_shards" '
         function address(word) { sub(/:[0-9]+@.*/, "", word); return word }
         function slots(   n, found) { for (n = 9; n <= NF; n++) if ($n !~ /^\[/) found = found " " $n; return found }
         function note_me() {
@@ -69,9 +70,7 @@ list_of_peers() { # PORT
             leader = $1 == me ? my_primary : $4
             flags = ($1 == me ? "myself," : "") (leader == "-" ? "master" : "slave") ($3 ~ /noaddr/ ? ",noaddr" : "")
             split($2, place, ",")
-{% if expose %}
-            if (address($2) != "") sub(/:[0-9]+@/, ":" port "@", place[1]) # it lists the ports for clients outside
-{% endif %}
+            if (exposed != "" && address($2) != "") sub(/:[0-9]+@/, ":" port "@", place[1]) # it lists the ports for clients outside
             if (with_shards) place[2] = place[2] ",shard-id=" shard_id(leader == "-" ? $1 : leader)
             print $1, place[1] (place[2] == "" ? "" : "," place[2]), flags, leader, 0, $6, $7, "connected" slots() \
                 ($1 == me && leader == "-" ? my_marks() : "")

@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- files aside: what a full copy would replace ---------------------------------------------------------------------------
 
 keep_aside() { # WHY
@@ -119,7 +120,7 @@ lacks_room() { # for a new copy of the snapshot or of the append-only file, and 
 }
 
 has_own_data() { # a server that is still loading may yet find its files damaged
-    [ ! -e "$unsynced" ] && {{ "" if sentinels else "is_member && " }}has_writes || return 1
+    [ ! -e "$unsynced" ] && is_member && has_writes || return 1
     ! { ask_self 'INFO persistence' && says '^loading:1'; } && [ -e "/proc/$$/cwd" ]
 }
 

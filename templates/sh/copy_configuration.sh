@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # A program that rewrites its configuration gets a copy in its data directory. The copy has the deployed lines, and the lines
 # that the program wrote into the last copy. Sentinels write passwords without quotes, but need quotes to read them.
 copy_configuration() { # DIRECTIVES: what those lines begin with; sets conf to the copy

@@ -1,4 +1,9 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- before a start: ask the shard for newer data --------------------------------------------------------------------------
+
+is_replica() { grep -qs 'myself,slave' "$nodes"; }
+
+is_member() { [ -s "$nodes" ] && awk '$3 ~ /myself/ && ($3 ~ /slave/ || NF > 8) { found = 1 } END { exit !found }' "$nodes"; }
 
 # Reads nodes.conf. Sets `me`, and `slot`: the first slot of this node. If the node is a primary with slots, prints a line for each
 # replica: address:port, flags, and time of its last answer in milliseconds. It also prints nodes without slots and without a primary,
@@ -29,12 +34,9 @@ read_shard_of_replica() {
 
 find_members() { # PORT: sets `shard`, whichever role this server has
     if is_replica; then read_shard_of_replica; else read_shard; fi
-{% if peers is defined %}
-    find_pods "$1"
-{% endif %}
+    [ "$platform" = hosts ] || find_pods "$1"
 }
 
-{% if peers is defined %}
 # If the Services were made again, nobody answers at the addresses in nodes.conf. Ask the other pods of the shard.
 find_pods() { # PORT
     [ -n "$shard" ] && ! grep myself "$nodes" | grep -qF " $(setting cluster-announce-ip):" || return 0
@@ -43,7 +45,6 @@ find_pods() { # PORT
     shard=$(env | sed -n "/^${pod}_SERVICE_HOST=/d; s/^${pod%_*}_[0-9]*_SERVICE_HOST=\(.*\)/\1:$1 slave 0/p")
 }
 
-{% endif %}
 split_shard() {
     me=${shard%%"$newline"*}
     slot=${me#* } me=${me% *}

@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 switch_by=
 choose_switch() { # how to become the service's user; asked once, as it takes several processes
     [ -z "$switch_by" ] || return 0

@@ -1,9 +1,8 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- before a planned stop: a Sentinel replaces the primary ------------------------------------------------------------
 
 # For hosts and pods. They set `address` and `port` of the server, the name that it has `announced`, and the `sentinel` to ask
 # (host:port). They define `tell` and `between_tries`.
-
-{% include "sh/compare_replica.sh.j2" %}
 
 has() { printf '%s\n' "$said" | grep -q "$1"; }
 

@@ -1,6 +1,11 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- before a start: the Sentinels decide first ----------------------------------------------------------------------------
 
-ask_sentinels() { # PORT
+is_replica() { grep -qsiE '^(replicaof|slaveof) ' "$data/started.conf"; }
+
+is_member() { :; } # a new server starts as a replica of nobody
+
+ask_shard() { # PORT
     older=''
     if is_replica; then
         [ -n "$empty" ] || keep_unless_covered "$1"
@@ -13,19 +18,18 @@ ask_sentinels() { # PORT
     fi
 }
 
-ask_as_new() { # PORT: it may be a primary that has lost its {{ "volume" if peers is defined else "host" }}
-{% if peers is not defined %}
-    ! has_data || return 0
-    if ! { can_connect && count_votes "$1" && [ -n "$needed" ]; }; then
+ask_as_new() { # PORT: it may be a primary that has lost its host or volume
+    [ "$platform" = pods ] || ! has_data || return 0
+    if [ "$platform" = hosts ] && ! { can_connect && count_votes "$1" && [ -n "$needed" ]; }; then
         start_as_replica '' # a silent Sentinel may still name it
         return 0
     fi
-{% endif %}
     await_replacement "$1"
 }
 
 find_members() { # PORT: sets `shard` to a line for each other server, as in a cluster; its primary comes first
-    me={{ "$(setting replica-announce-ip)" if peers is defined else "$address" }}:$1
+    me=$address:$1
+    [ "$platform" = hosts ] || me=$(setting replica-announce-ip):$1
     primary=$(awk 'tolower($1) ~ /^(replicaof|slaveof)$/ { gsub(/"/, ""); last = $2 ":" $3 } END { print last }' "$data/started.conf" 2>/dev/null)
     shard=$(for where in $servers; do
         [ "$where" != "$primary" ] || echo "$where slave"
@@ -75,10 +79,6 @@ await_replacement() { # PORT
                 "deploy again: it starts what is down, and lets the newest copy lead; or $once"
         nap 0.5
     done
-}
-
-is_sentinel() { # PORT
-    case " $sentinels " in *" $address:$1 "*) ;; *) return 1 ;; esac
 }
 
 # A replica that has no primary refuses syncs. The Sentinels or a deploy set its role later.
@@ -132,13 +132,11 @@ count_votes() { # PORT: sets `leads` to the Sentinels that name this server, and
     count=0 others=0 naming='' follow='' needed='' leads=''
     for where in $sentinels; do
         # Not all of them know QUIT, but they close the connection after a malformed request.
-        talk "${where%:*}" "${where##*:}" "SENTINEL GET-MASTER-ADDR-BY-NAME $primary_name"{{ "" if tls and tls_client else " '*end'" }}
-        named=$(printf '%s\n' "$said" | awk '
-{% if tls and tls_client %}
-            /^(\+OK$|-ERR unknown command)/ && last == "" && (NR == 2 || before == "+OK") { print "nobody" }
-            /^[0-9]+$/ { print last ":" $0 }
+        talk "${where%:*}" "${where##*:}" "SENTINEL GET-MASTER-ADDR-BY-NAME $primary_name" ${hang_up:+"$hang_up"}
+        named=$(printf '%s\n' "$said" | awk -v raw="$hang_up" '
+            !raw && /^(\+OK$|-ERR unknown command)/ && last == "" && (NR == 2 || before == "+OK") { print "nobody" }
+            !raw && /^[0-9]+$/ { print last ":" $0 }
             { before = last; last = $0 }
-{% endif %}
             /^\*-1$/ { print "nobody" }
             /^\*2$/ { getline; getline host; getline; getline port; print host ":" port }')
         count=$((count + 1)) naming="$naming $where names ${named:-nobody, as it does not answer};"
@@ -151,7 +149,5 @@ count_votes() { # PORT: sets `leads` to the Sentinels that name this server, and
     done
     # Sentinels that watch nothing must not outvote one that names this server.
     [ -z "$leads" ] || { [ -f "$data/started.conf" ] && [ -n "$follow" ]; } || needed=yes
-{% if peers is defined %}
-    [ -f "$data/started.conf" ] || [ "$others" = "$count" ] || [ -n "$follow" ] || needed=yes # the silent pod may have the data
-{% endif %}
+    [ "$platform" = hosts ] || [ -f "$data/started.conf" ] || [ "$others" = "$count" ] || [ -n "$follow" ] || needed=yes # the silent pod may have the data
 }

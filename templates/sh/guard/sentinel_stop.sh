@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- before a planned stop on a host: which Sentinel to ask, and when ------------------------------------------------------
 
 hand_over() { # PORT: never fails; it logs problems, and the stop continues

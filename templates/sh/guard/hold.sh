@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- a server that starts without data -------------------------------------------------------------------------------------
 
 # Whether the files that the server would load are gone. A held server writes empty ones, and its mark tells them from the files
@@ -30,11 +31,8 @@ is_blank() { [ "$(snapshot_start "$1" | sed -n 4p)" = 255 ]; } # FILE; 255 is th
 feeds_nobody='repl-diskless-sync-delay 2147483647 5
 repl-diskless-sync yes yes
 repl-diskless-sync-max-replicas 0 0'
-{% if sentinels %}
-unelectable='replica-priority 0 100'
-{% else %}
 unelectable='cluster-replica-no-failover yes no'
-{% endif %}
+[ "$mode" = cluster ] || unelectable='replica-priority 0 100'
 serves_nobody='replica-serve-stale-data no yes'
 
 # Sets `hold`: the arguments that hold this server, if it needs them.
@@ -44,21 +42,11 @@ choose_hold() {
         hold_replica
     else
         rm -f "$unsynced"
-{% if not sentinels %}
         # It may stand where a lost primary stood. Only a deploy, which sees all replicas, can release it.
         is_member || held=$feeds_nobody
-{% endif %}
     fi
     hold=$(printf '%s\n' "$held" | awk 'NF { printf "--%s %s ", $1, $2 }')$hold
 }
-
-{% if sentinels %}
-is_replica() { grep -qsiE '^(replicaof|slaveof) ' "$data/started.conf"; }
-{% else %}
-is_replica() { grep -qs 'myself,slave' "$nodes"; }
-
-is_member() { [ -s "$nodes" ] && awk '$3 ~ /myself/ && ($3 ~ /slave/ || NF > 8) { found = 1 } END { exit !found }' "$nodes"; }
-{% endif %}
 
 # The replica is released by a process that waits beside it. No login of cluster.yml need have the rights for that, so the process
 # gets a user of its own. Only the hash of its password is an argument.

@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- data files that the server can't read ---------------------------------------------------------------------------------
 
 # Only a check of all data finds damage, so it needs a reason: the last start has ended before the server wrote anything.
@@ -42,7 +43,6 @@ replace_damaged() { # PORT
     move_damaged
 }
 
-{% if peers is defined %}
 # Nobody can move files in a container that does not start. So files that `ask` would refuse go aside if a primary has the data.
 replace_refused() { # PORT
     damage=$({ check_aof_parts && check_aof_on; } 2>&1) && return 0
@@ -52,7 +52,6 @@ replace_refused() { # PORT
     move_damaged
 }
 
-{% endif %}
 move_damaged() {
     set_files_aside ||
         refuse data-dir-unwritable "the damaged files in $data can't be moved aside" "look at its file system, owner and mode"

@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # PORT of this primary, HOST:PORT of a replica: whether the replica failed to run a replicated command, or its keys in a database
 # differ by more than the lag explains. A key takes at least 6 bytes of the stream; FLUSHDB names none, so it looks twice.
 differs() { looks_different "$@" && looks_different "$@"; }

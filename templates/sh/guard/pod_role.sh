@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- a pod whose started.conf is damaged -----------------------------------------------------------------------------------
 
 # Nobody can edit the file in a container that does not start, and it holds no data: the Sentinels or a deploy tell its lines again.
@@ -14,7 +15,7 @@ drop_unreadable_copy() { # DIRECTIVES [--sentinel]: fails if there was nothing t
 }
 
 restore_role() { # PORT: only a replica has lines that it could fail on
-    drop_unreadable_copy {{ keeps | sh }} || return 0
+    drop_unreadable_copy "$keeps" || return 0
     count_votes "$1"
     start_as_replica "$follow"
 }

@@ -1,6 +1,5 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- before a planned stop: a replica takes over ---------------------------------------------------------------------------
-
-{% include "sh/compare_replica.sh.j2" %}
 
 hand_over() { # never fails; it logs problems, and the stop continues
     me=$(awk '$3 ~ /myself/ { print $1 }' "$nodes" 2>/dev/null)

@@ -1,10 +1,11 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- how the server has ended, and how new its disk is ---------------------------------------------------------------------
 
 # A file in the data directory marks that the server runs. It is written before the start, and removed after a normal end, when
 # the server has removed its pidfile. So after a crash or a power cut it is still there. `life` names the process of that pidfile.
 # Further lines of the mark tell a deploy with which values of cluster.yml the server was started.
 note_start() { # TOKEN
-    { printf '%s\n' "$1"{% for pair in layout | default([]) %} {{ pair | join(" ") | sh }}{% endfor %} >"$running.new" && sync -d "$running.new" && mv -f "$running.new" "$running" && sync -d "$data"; } ||
+    { printf '%s\n' "$1" ${layout:+"$layout"} >"$running.new" && sync -d "$running.new" && mv -f "$running.new" "$running" && sync -d "$data"; } ||
         refuse data-dir-unwritable "$running can't be written" "look at its file system, owner and mode"
     printf '%s\n' "$1" >"$life" || refuse run-dir-unwritable "$run can't be written" "deploy again"
 }
@@ -22,7 +23,6 @@ note_end() {
     rm -f "$running" "$life" && sync -d "$data"
 }
 
-{% if not standalone %}
 keeps_all() { [ "$appendonly" = yes ] && [ "$(setting appendfsync)" = always ]; }
 
 keeps_none() { [ "$appendonly" != yes ] && [ "$(setting save)" = '' ]; }
@@ -94,4 +94,3 @@ knows_later_life() {
     fi
     [ $(($(date +%s) - age)) -gt $((complete + 2)) ]
 }
-{% endif %}

@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # The `timeout` of busybox leaves a process for process 1 to reap. Here that is the server, which does not reap it, so each
 # probe would leave a zombie.
 if command -v busybox >/dev/null; then

@@ -1,17 +1,16 @@
+# shellcheck shell=sh disable=SC2034,SC2154
 # --- a nodes.conf that the server can't read -----------------------------------------------------------------------------
 
 # read_nodes may accept a nodes.conf that the server still can't read. So if the server crashed within 5 s of its start, it is
 # started once with a copy, in another directory. It then ends, because its address does not exist here (RFC 5737). If it can't
 # read the copy, the checksum is kept, so that later starts and deploys know that the file is damaged.
-{% if peers is defined %}
 # The kubelet may wait for minutes before the next start, so in a pod every crash counts.
-{% endif %}
 try_nodes() {
     [ -s "$nodes" ] && read -r token 2>/dev/null <"$running" && ! refused_before || return 0
-{% if peers is not defined %}
-    lived=$(($(ticks) - ${token##*-}))
-    [ "$lived" -ge 0 ] && [ "$lived" -lt 500 ] || return 0
-{% endif %}
+    if [ "$platform" = hosts ]; then
+        lived=$(($(ticks) - ${token##*-}))
+        [ "$lived" -ge 0 ] && [ "$lived" -lt 500 ] || return 0
+    fi
     trial=$run/trial
     rm -rf "$trial"
     mkdir "$trial" && { aligned_nodes || cat "$nodes"; } >"$trial/nodes.conf" || return 0
@@ -29,4 +28,3 @@ refused_before() { # sets `why` to the server's earlier error for the current no
     why=${known#* }
     [ "$(as_user cat "$nodes" | sha256sum)" = "${known%% *}  -" ]
 }
-

@@ -1,0 +1,12 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Images have no openssl. The engine's client prints answers without their first character, and answers QUIT itself.
+connect() {
+    case $1 in localhost | 127.0.0.1 | ::1) trust=--insecure ;; *) trust="--cacert $certificates/ca.crt" ;; esac
+    # shellcheck disable=SC2086  # an option and its value
+    sed 's/^QUIT.*/ECHO +OK/' | timeout "$patience" "$client" -h "$1" -p "$2" --tls $trust \
+        --cert "$certificates/tls.crt" --key "$certificates/tls.key" |
+        sed 's/^PONG$/+&/; s/^OK$/+&/; s/^[A-Z][A-Z]* /-&/'
+}
+
+hang_up='' # the client closes the connection
+can_connect() { command -v "$client" >/dev/null; }

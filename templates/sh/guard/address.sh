@@ -1,0 +1,34 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# --- the address of the server --------------------------------------------------------------------------------------------
+
+# An address may come long after the boot (DHCP). A server that can't bind to it would end.
+await_address() {
+    bound=${inside:-$address} tries=900
+    until has_address; do
+        tell_once "waiting, at most 90 s: this host does not have the address $bound yet"
+        [ $((tries -= 1)) -gt 0 ] || return 0
+        nap 0.1
+    done
+}
+
+has_address() {
+    case $bound in
+    127.* | ::1 | 0.0.0.0 | ::) return 0 ;;
+    *:*) # /proc has all 32 digits; flag 40: not usable yet
+        awk -v want="$bound" '
+            function four(part) { return substr("0000" part, length(part) + 1) }
+            BEGIN {
+                halves = split(want, half, "::")
+                left = split(half[1], head, ":")
+                right = split(half[2], tail, ":")
+                for (n = 1; n <= left; n++) digits = digits four(head[n])
+                for (n = left + right; halves > 1 && n < 8; n++) digits = digits "0000"
+                for (n = 1; n <= right; n++) digits = digits four(tail[n])
+            }
+            $1 == digits && $5 !~ /[4567c-f].$/ { found = 1 }
+            END { exit !found }' /proc/self/net/if_inet6
+        ;;
+    *[!0-9.]*) return 0 ;; # a name: the server finds out
+    *) awk -v want="$bound" '/\|--/ { a = $2 } /host LOCAL/ && a == want { found = 1 } END { exit !found }' /proc/self/net/fib_trie ;;
+    esac
+}

@@ -1,0 +1,166 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# --- a start, and an end --------------------------------------------------------------------------------------------------
+
+# Later runs compare with this hash, to see with which configuration the process started. It leaves out lines that a change of the
+# password switches live.
+write_started() {
+    sum=$(grep -Ev '^(requirepass|masteruser|masterauth|user|protected-mode|sentinel sentinel-(user|pass)) ' "$conf" | sha256sum) ||
+        refuse config-unreadable "$conf can't be read" "deploy again"
+    { printf '%s\n' "${sum%% *}" >"$run/config.sha256.new" && mv -f "$run/config.sha256.new" "$run/config.sha256"; } ||
+        refuse run-dir-unwritable "$run can't be written" "deploy again"
+    # Only a module knows the defaults of its settings. If one of these lines is removed, the server must restart.
+    [ -z "$modules" ] || awk '/^[a-z]/ { printf "%s ", $1 }' "$conf" >"$run/directives"
+}
+
+ask() { # PORT
+    paths "$1"
+    read_conf
+    # The rest of a takeover would replace what clients write here.
+    [ ! -e "$config_root/$1.old-server" ] || [ -e "$config_root/$1.taken-over" ] ||
+        refuse takeover-incomplete "the takeover on port $1 was interrupted, and the data is still in the old directory" \
+            "deploy with --data allow=take-over"
+    check_mark
+    check_owner
+    check_aof_parts
+    choose_aof
+    check_aof_on
+    check_nodes "$1"
+}
+
+check() { # PORT
+    ask "$1"
+    write_started
+}
+
+read_limit() { # seconds to wait for other members
+    timeout=$(setting cluster-node-timeout)
+    limit=${SHARDWRIGHT_ASK_SECONDS:-$((30 + 4 * ${timeout:-15000} / 1000))}
+}
+
+ready() { # PORT
+    paths "$1"
+    note_end
+    try_nodes
+    [ "$platform" = hosts ] || [ "$mode" = standalone ] || mend_pod "$1"
+    ask "$1"
+    await_address
+    has_shard "$1" || return 0
+    [ "$platform $mode" != 'pods sentinel' ] || address=$(setting replica-announce-ip)
+    read_limit
+    empty=''
+    replace_damaged "$1"
+    ! lacks_data || empty=yes
+    ask_shard "$1"
+    if [ "$mode" = cluster ]; then
+        align_shard_ids
+        forget_stream_position
+    fi
+}
+
+has_shard() { # PORT: fails for a single server, and for a Sentinel
+    case " $sentinels " in *" $address:$1 "*) return 1 ;; esac
+    [ "$mode" != standalone ]
+}
+
+mend_pod() { # PORT: nobody can repair files in a container that does not start
+    read_conf
+    read_limit
+    choose_aof
+    if [ "$mode" = sentinel ]; then
+        address=$(setting replica-announce-ip)
+        restore_role "$1"
+    else
+        restore_node_list "$1"
+    fi
+    replace_refused "$1"
+}
+
+prepare() { # PORT of a Sentinel
+    paths "$1"
+    read_conf
+    await_address
+    [ "$platform" = hosts ] || drop_unreadable_copy sentinel --sentinel
+    copy_configuration sentinel
+}
+
+# A policy may move the distribution's server to the domain redis_t, which allows only the distribution's paths and ports.
+keep_domain() { # for the next program
+    [ -n "$selinux" ] || return 0
+    read -r context </proc/self/attr/current
+    printf %s "$context" >/proc/self/attr/exec
+}
+
+become() { # PORT
+    paths "$1"
+    printf '%s\n' "$$" >"$pidfile" || refuse run-dir-unwritable "$pidfile can't be written" "deploy again"
+    choose_aof
+    hold=''
+    if [ "$mode" != standalone ]; then
+        read_conf
+        choose_hold
+        watch_aside "$1"
+    fi
+    note_facts
+    note_start "$$-$(ticks)"
+    rm -f "$allowed" "$stopped" "$waiting"
+    write_started
+    [ -z "$keeps" ] || copy_configuration "$keeps"
+    set -- "$server" "$conf"
+    # shellcheck disable=SC2086  # words without blanks
+    set -- "$@" $hold
+    # With this setting, newer versions of Redis start only if the cluster bus is encrypted. Older ones reject the setting.
+    if { [ -n "$own_program" ] || [ "${server##*/}" = redis-server ]; } &&
+        grep -qsF cluster-bus-port-protected-mode "$(command -v "$server")"; then
+        encrypted=$(setting tls-cluster)
+        set -- "$@" --cluster-bus-port-protected-mode "${encrypted:-no}"
+    fi
+    keep_domain
+    [ "$appendonly" != "$(setting appendonly)" ] || exec "$@"
+    tell "starting with appendonly $appendonly, which has the later data; the next deploy switches it live"
+    exec "$@" --appendonly "$appendonly"
+}
+
+allow() { # PORT
+    paths "$1"
+    check_owner
+    as_user touch "$allowed" || refuse data-dir-unwritable "$allowed can't be written" "look at its file system, owner and mode"
+}
+
+# Under systemd: kills the process group of the server that has ended. It has the server's forks and the guard's watchers.
+end_group() {
+    [ -n "${SERVICE_RESULT-}" ] && read -r token 2>/dev/null <"$life" || return 0
+    group=${token%%-*} tries=250
+    [ "$group" -gt 1 ] && [ ! -d "/proc/$group" ] || return 0
+    while kill -KILL "-$group" 2>/dev/null && [ $((tries -= 1)) -gt 0 ]; do nap 0.02; done
+}
+
+end() { # PORT
+    paths "$1"
+    end_group
+    note_end
+    [ "$mode" = standalone ] || note_failure
+    try_nodes
+    ! refused_before || check_nodes "$1"
+}
+
+handover() { # PORT
+    paths "$1"
+    read_conf
+    has_shard "$1" || return 0
+    note_stop
+    [ "${role:-master}" = master ] || return 0
+    hand_over "$1"
+    note_stop
+    return 0
+}
+
+# Servers that an earlier version started have no mark. Without it, a crash would look like a normal end.
+mark_running() { # PORT
+    paths "$1"
+    check_owner
+    read_pid
+    [ -n "$pid" ] && [ ! -e "$running" ] && [ "$(readlink "/proc/$pid/cwd" 2>/dev/null)" = "$(cd "$data" && pwd -P)" ] || return 0
+    # shellcheck disable=SC2016  # expanded by the inner shell
+    as_user sh -c 'umask 077; printf "%s\n" "$1" >"$2" && printf "%s\n" "$1" >"$3" && sync -d "$3"' sh "$pid" "$life" "$running" ||
+        refuse data-dir-unwritable "$running can't be written" "look at its file system, owner and mode"
+}
