@@ -21,6 +21,7 @@ INDEPENDENT = (
     "tests/engine/",
     "tests/properties/",
     "tests/simulation/",
+    "tests/integration/test_conditions.py",
     "tests/integration/test_hosts_lab.py",
     "tests/integration/test_kubernetes_kills.py",
     "tests/integration/test_way_back.py::test_the_way_back_of_a_cluster",

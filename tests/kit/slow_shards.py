@@ -14,10 +14,36 @@ from pathlib import Path
 import redis
 from tests.kit.waiting import wait_for
 
+KEYS = 20_000
+BALLAST = "{a0}ballast:"
+ANSWERS_WHILE_LOADING = {"loading-process-events-interval-bytes": "4096"}
+"""A server that loads answers after each 2 MB. That is many times a second with real data, but never with ours."""
+
 
 def slow_settings(keys: int, *, save: float = 0, load: float = 0) -> dict[str, str]:
     """Settings with which so many keys take `save` seconds to save, send or rewrite, and `load` seconds to load."""
     return {"rdb-key-save-delay": str(round(save * 1e6 / keys)), "key-load-delay": str(round(load * 1e6 / keys))}
+
+
+def add_ballast(primary: redis.Redis, keys: int = KEYS) -> None:
+    """Write small keys, if this is the primary of their slot. So only one shard of a cluster becomes slow."""
+    if primary.info("cluster")["cluster_enabled"]:
+        try:
+            primary.exists(BALLAST)
+        except redis.ResponseError:
+            return
+    for first in range(0, keys, 1000):
+        primary.mset({f"{BALLAST}{n}": os.urandom(20).hex() for n in range(first, first + 1000)})
+
+
+def rewrite_at_once(server: redis.Redis) -> None:
+    """Rewrite the append-only file without delay. Only then does each key of an MSET take its time to load."""
+    delay = server.config_get("rdb-key-save-delay")["rdb-key-save-delay"]
+    wait_for(lambda: not is_rewriting(server), "an earlier rewrite ends", 600)
+    server.config_set("rdb-key-save-delay", 0)
+    server.bgrewriteaof()
+    wait_for(lambda: not is_rewriting(server), "the rewrite ends", 600)
+    server.config_set("rdb-key-save-delay", delay)
 
 
 def slow_down(server: redis.Redis, *, save: float = 0, load: float = 0) -> None:
@@ -32,8 +58,8 @@ def is_rewriting(server: redis.Redis) -> bool:
     return bool(info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
 
 
-def force_full_copy(primary: redis.Redis, replica: redis.Redis, key: str) -> None:
-    """Let the replica miss more than the backlog holds, and wait for its copy. `key` is written and deleted for that."""
+def begin_full_copy(primary: redis.Redis, key: str) -> None:
+    """Let the replicas miss more than the backlog holds. `key` is written and deleted for that."""
     copies, backlog = primary.info("stats")["sync_full"], primary.config_get("repl-backlog-size")["repl-backlog-size"]
     primary.config_set("repl-backlog-size", 16384)
     with primary.pipeline(transaction=True) as writes:
@@ -43,6 +69,11 @@ def force_full_copy(primary: redis.Redis, replica: redis.Redis, key: str) -> Non
         writes.delete(key).execute()
     wait_for(lambda: primary.info("stats")["sync_full"] > copies, "a full copy begins")
     primary.config_set("repl-backlog-size", backlog)
+
+
+def force_full_copy(primary: redis.Redis, replica: redis.Redis, key: str) -> None:
+    """Like `begin_full_copy`, and wait until the replica has its copy."""
+    begin_full_copy(primary, key)
     wait_for(lambda: replica.info("replication")["master_link_status"] == "up", "the full copy ends")
 
 
