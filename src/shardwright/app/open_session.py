@@ -49,7 +49,12 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
         from shardwright.app.hosts.hosts_over_ssh import servers_platform
 
         with servers_platform(
-            environment, lock=lock, restart=verb.supervises, checks_hosts=verb.checks_hosts, say=front_end.warn
+            environment,
+            lock=lock,
+            restart=verb.supervises,
+            checks_hosts=verb.checks_hosts,
+            say=front_end.warn,
+            progress=front_end.progress,
         ) as platform:
             yield new_session(environment, platform)
     else:

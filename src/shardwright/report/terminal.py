@@ -123,28 +123,52 @@ def print_json(report: Report | None, run: RunRecord, stream: TextIO) -> None:
 def progress_to(stream: TextIO) -> TerminalProgress | PlainProgress:
     """A `Progress` for `stream`: redrawn lines on a terminal, plain lines elsewhere. Close it when done."""
     console = console_on(stream)
-    return TerminalProgress(console) if console.is_terminal and not console.is_dumb_terminal else PlainProgress(stream)
+    if console.is_terminal and not console.is_dumb_terminal:
+        return TerminalProgress(console)
+    progress = PlainProgress(stream)
+    threading.Thread(target=progress.break_silences, daemon=True).start()
+    return progress
 
 
 class PlainProgress:
-    """Prints one line for each event: ``[ 12.3 s] join the nodes: every node to know all others (3 of 6)``."""
+    """Prints one line for each event: ``[ 12.3 s] join the nodes: every node to know all others (3 of 6)``.
+
+    CI systems and people take a silent job for one that hangs. So it repeats itself after `SILENCE` seconds.
+    """
+
+    SILENCE = 25.0
 
     def __init__(self, stream: TextIO, now: Callable[[], float] = time.monotonic) -> None:
         self._stream, self._now, self._start = stream, now, now()
         self._lock = threading.Lock()
-        self._last = ""
+        self._last, self._written = "", self._start
+        self._unfinished = ""
+        self._closed = threading.Event()
 
     def __call__(self, event: ProgressEvent) -> None:
         """Writes the event, unless its text is the same as that of the last one."""
         said = _said(event)
         with self._lock:
-            if said == self._last:
+            if said == self._last and self._now() - self._written < self.SILENCE:
                 return
             self._last = said
-            output.write(self._stream, f"[{self._now() - self._start:5.1f} s] {said}\n")
+            self._unfinished = event.phase if event.moment in (Moment.STARTED, Moment.WAITING) else ""
+            self._write(said)
+
+    def break_silences(self) -> None:
+        """Until `close`, say that a phase goes on if it sends no events."""
+        while not self._closed.wait(self.SILENCE / 10):
+            with self._lock:
+                if self._unfinished and self._now() - self._written >= self.SILENCE:
+                    self._write(f"still at work: {self._unfinished}")
 
     def close(self) -> None:
-        """Does nothing: there is nothing to close."""
+        """Ends `break_silences`."""
+        self._closed.set()
+
+    def _write(self, text: str) -> None:
+        self._written = self._now()
+        output.write(self._stream, f"[{self._written - self._start:5.1f} s] {text}\n")
 
 
 class TerminalProgress:

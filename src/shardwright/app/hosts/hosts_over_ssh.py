@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.process import server_of
+from shardwright.model.progress import Progress, no_progress
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.lock import ClusterLock
@@ -36,7 +37,13 @@ UNSEEN = LeftOut("this run", "to see why: ssh HOST sudo true. The servers themse
 
 @contextmanager
 def servers_platform(
-    environment: Environment, *, lock: bool, restart: bool, checks_hosts: bool, say: Say
+    environment: Environment,
+    *,
+    lock: bool,
+    restart: bool,
+    checks_hosts: bool,
+    say: Say,
+    progress: Progress = no_progress,
 ) -> Iterator[HostsPlatform]:
     """Open the platform for a run that only works on servers. Uses ssh only if something needs it.
 
@@ -46,11 +53,12 @@ def servers_platform(
         restart: whether the run may restart servers.
         checks_hosts: whether the run also checks the hosts, if it can log in there.
         say: called with warnings.
+        progress: is told what a restart waits for on its host.
     """
     spec, told = environment.spec, cache(partial(_judge, environment)) if checks_hosts else tuple
     if spec.transport is Transport.SSH or restart or lock:
         with open_connections(spec.hosts) as connections:
-            platform = _platform(connections, environment, lock=lock, restart=restart, say=say)
+            platform = _platform(connections, environment, lock=lock, restart=restart, say=say, progress=progress)
             yield replace(platform, told=told, limited=UNSEEN)
     else:
         guards = partial(_try_guards, environment) if checks_hosts else None
@@ -152,12 +160,12 @@ def host_access(environment: Environment) -> Iterator[HostAccess]:
     from shardwright.platforms.hosts.control.host_shell import HostShell
 
     with open_connections(environment.spec.hosts) as connections:
-        shell = HostShell(connections, folder=folder_key(environment.spec))
+        shell = HostShell(connections, folder=folder_key(environment.spec), spec=environment.spec)
         yield HostAccess(environment.spec, environment.blueprints, shell)
 
 
 def _platform(
-    connections: Connections, environment: Environment, *, lock: bool, restart: bool, say: Say
+    connections: Connections, environment: Environment, *, lock: bool, restart: bool, say: Say, progress: Progress
 ) -> HostsPlatform:
     from shardwright.platforms.hosts.blueprint.paths import HostPaths
     from shardwright.platforms.hosts.control.bus_prober import ShellProber
@@ -166,7 +174,8 @@ def _platform(
     from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, observe_hosts
     from shardwright.platforms.hosts.control.try_guards import try_guards
 
-    spec, shell = environment.spec, HostShell(connections, folder=folder_key(environment.spec))
+    spec, shell = environment.spec, HostShell(connections, folder=folder_key(environment.spec), spec=environment.spec)
+    shell.progress = progress
 
     def warn(host: HostSpec, text: str) -> None:
         say(f"{subject(host)}: {text}")

@@ -140,7 +140,7 @@ class HostSite(RunHosts):
         self.connections, self.operations = connections, front_end.operations
         self._unsettled = front_end.unsettled
         self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
-        self._shell = HostShell(connections, self._left_out, folder=folder_key(spec))
+        self._shell = HostShell(connections, self._left_out, folder=folder_key(spec), spec=spec)
         self.allowed_on: dict[str, Collection[str]] = {}
         self.warned = False
         trust, by_address = HostPaths.trust_of(spec), not spec.allows_dns_certificates
@@ -167,6 +167,7 @@ class HostSite(RunHosts):
             records_keys=partial(write_key_record, spec, self._shell),
         )
         session = new_session(environment, self.platform)
+        self._shell.progress = session.progress
         needed_parts = _NEEDED_PARTS.get(session.request.command, unseen_parts.DEPLOYMENT)
         super().__init__(session, HostAccess(spec, environment.blueprints, self._shell, needed_parts), included)
 

@@ -12,6 +12,7 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
 from shardwright.modes.settings.server_configuration import STOP_SECONDS
+from shardwright.platforms.kubernetes.control.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.stopped_sets import SetState, read_sets, release, scale
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
@@ -164,4 +165,6 @@ def await_end(platform: KubernetesPlatform, is_meant: Callable[[PodState], bool]
         return ApplyError("stop-incomplete", text, hint=hint)
 
     wait = Wait(platform.clock, limit, longest_pause=2.0, progress=progress.progress, phase=progress.name)
+    wait.work = lambda: last_saves(platform.api, [pod.name for pod in left() if pod.running])
+    wait.ends_at_stall = False  # the kubelet ends each pod within the limit
     wait.until(left, error, lambda pods: f"{pods[0].name} has not ended yet")

@@ -15,8 +15,10 @@ from shardwright.backups.sources import Fork
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.model.wording import size
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import number, parse_fields, text_of
+from shardwright.server.work import save_work
 from shardwright.waiting import Wait
 
 MOST_AT_ONCE = 16
@@ -53,10 +55,11 @@ class ForkTurns:
     def turn(self, seat: Seat, phase: str, timed_out: Callable[[str], Exception]) -> Iterator[None]:
         """Wait until `seat` may fork, and count its fork inside the block.
 
-        The wait has a limit while servers save for somebody else. Our own copies have their own limits.
+        It ends if a save for somebody else stalls. Our own copies have their own limits.
         """
         context, told = self._context, ""
         wait = Wait(context.clock, TURN_SECONDS, PAUSE, progress=context.progress, phase=phase)
+        wait.work = work = ServerWork(context.transport, (), save_work)
         for _ in wait:
             if self._closed:
                 raise Stopped
@@ -66,15 +69,16 @@ class ForkTurns:
             if queued or obstacle:
                 wait.extend()
             else:
-                saving = self._saving(seat)
+                work.seats = saving = self._saving(seat)
                 with self._lock:
                     queued = len(self._duplicated) >= self.most
                     obstacle = self._obstacle(seat, saving)
                     if not (queued or obstacle):
                         self._duplicated[seat] = 0
                         break
-            if obstacle and obstacle != told:
-                wait.tell(told := obstacle)
+            if obstacle and wait.with_work(obstacle) != told:
+                told = wait.with_work(obstacle)
+                wait.tell(obstacle)
         else:
             raise timed_out(f"after {TURN_SECONDS:.0f} s, {told}")
         try:

@@ -23,6 +23,7 @@ from shardwright.model.slots import ALL_SLOTS, SLOT_COUNT, SlotSet, slot_of
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.modes.replication.control.compare_keys import follows
 from shardwright.modes.replication.control.save_files import save_snapshots
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.run_context import RunContext
 from shardwright.server.commands import PREPARE_BUILDS, TALLY, delete_library, load_function
 from shardwright.server.load import ServerLoad
@@ -242,7 +243,8 @@ class Target:
         def too_slow(replicas: list[Seat]) -> ApplyError:
             return changed(f"{replicas[0]} has not caught up with {behind[replicas[0]]} within {REPLICA_SECONDS} s")
 
-        Wait(self.context.clock, REPLICA_SECONDS, pause=0.005).until(look, too_slow)
+        work = ServerWork(self.context.transport, (*primaries, *behind))
+        Wait(self.context.clock, REPLICA_SECONDS, 0.005, work=work).until(look, too_slow)
 
     def make_durable(self) -> None:
         """Wait for the replicas. Primaries without an append-only file save a snapshot, which may take long."""

@@ -37,6 +37,9 @@ NO_SUDO = "sudo-refused\t"
 REJECTED = "sudo-rejected\t"
 """Starts the only line of the output if sudo does not accept the password."""
 
+BUSY = "host-busy\t"
+"""Starts the last line of the output if a script has not run because of another. The rest names that one."""
+
 AS_ROOT = r"""
 export LC_ALL=C
 unset sudo_password refused
@@ -71,14 +74,18 @@ lock=$base/shardwright-change${1:+-$1}.$(id -u).lock
 (set -C; [ -e "$lock" ] || [ -L "$lock" ] || : >"$lock")
 [ -f "$lock" ] && [ ! -L "$lock" ] && [ -O "$lock" ] ||
   { echo "$lock is missing or belongs to another user: delete it as root, or set TMPDIR" >&2; exit 97; }
-exec 9>"$lock"
-left=120 older=
-until ! command -v flock >/dev/null || flock -n 9; do
-  left=$((left - 1))
-  [ $left -gt 0 ] || { echo "an interrupted deploy is still at work here" >&2; exit 96; }
-  sleep 1
-done
-command -v flock >/dev/null || older="-mmin +60"
+exec 9>>"$lock"
+older=
+if ! command -v flock >/dev/null; then older="-mmin +60"
+elif ! flock -n 9 && ! timeout 10 flock 9; then
+  read -r pid cluster <"$lock"
+  holder="the process that has locked $lock"
+  [ ! -d "/proc/${pid:-none}" ] || holder="a change${cluster:+ of $cluster} (pid $pid)"
+  cat >/dev/null
+  printf "host-busy\\t%s\\n" "$holder"
+  exit 96
+fi
+echo "$$ ${2-}" 2>/dev/null >"$lock"
 find "$base" -maxdepth 1 -name "shardwright-run${1:+-$1}.*" -user "$(id -u)" $older -exec rm -rf {} + 2>/dev/null
 work=$(mktemp -d "$base/shardwright-run${1:+-$1}.XXXXXX") || exit 97
 trap "rm -rf \\"$work\\"" EXIT
@@ -88,7 +95,10 @@ if [ "$(tail -n 1 "$work/script")" != "#complete" ]; then echo truncated; exit 9
 sh "$work/script" "$work" </dev/null 9>&-
 ' sh"""
 )
-"""Runs one changing script at a time. If a word follows, only scripts with the same word wait for each other."""
+"""Runs one changing script at a time; the kernel hands the lock to one that waits. After 10 s, it prints `BUSY` instead.
+
+Two words may follow. Only scripts with the same first word wait for each other. The second is the cluster's name.
+"""
 
 # Everything except tab, printable ASCII, and U+0080 to U+FFFF. As a negated set ([^...]) it takes 8 ms to compile.
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f\U00010000-\U0010ffff]")

@@ -175,7 +175,9 @@ class PhaseRunner:
         started = context.clock.now()
         waited = PhaseWait(self.topology, context).wait(phase, before, retry)
         if waited.unmet:
-            phase = replace(phase, limit=min(phase.limit, context.clock.now() - started))  # a dead server ends it early
+            seconds = context.clock.now() - started
+            # A dead server ends the wait early, and a copy late.
+            phase = replace(phase, limit=seconds if waited.work else min(phase.limit, seconds))
             progress.result = f"not done after {phase.limit:.0f} s"
             error = unmet_error(
                 phase,
@@ -186,6 +188,7 @@ class PhaseRunner:
                 context.security.replication,
                 context.supervisor,
                 before,
+                waited.work,
             )
             if context.supervisor is not None:
                 error = restart_error(phase, waited.unmet, error, context.transport, context.supervisor)

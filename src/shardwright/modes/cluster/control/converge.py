@@ -35,11 +35,12 @@ from shardwright.modes.replication.control.compare_replicas import (
     compare_replicas,
     differing_replicas,
 )
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
-from shardwright.waiting import Wait
+from shardwright.waiting import STALL_LIMIT, Wait
 
 ROUNDS = 24
 """Phases beyond those of the first plan, after which the run gives up."""
@@ -51,8 +52,8 @@ REST = 1.0
 """Seconds before the second try, and this much more before each further one: a newly started server refuses writes."""
 DISPUTE_LIMIT = 10.0
 """Seconds to wait when two nodes claim one slot: the old owner may not know yet that the slot has moved."""
-LOADING_LIMIT = 3600.0
-"""Seconds that a server may take to load its data, or to delete the keys of slots that have moved."""
+TRIM_LIMIT = 3600.0
+"""Seconds that a server may take to delete the keys of slots that have moved."""
 _STARTING = frozenset({"refused", "loading", "closed"})
 
 
@@ -227,6 +228,7 @@ def await_views(topology: Topology, context: RunContext) -> ClusterState:
     ends early if a node is silent for a reason that waiting does not solve; planning then reports it.
     """
     wait = Wait(context.clock, START_LIMIT, 0.1, longest_pause=2.0, progress=context.progress, phase="answers")
+    wait.work = work = ServerWork(context.transport, ())
     for _ in wait:
         state = read_state(topology, context.transport)
         context.keys.see(observed_copies(state))
@@ -234,6 +236,7 @@ def await_views(topology: Topology, context: RunContext) -> ClusterState:
         if not detail:
             break
         wait.limit = _answer_limit(state, context)
+        work.seats = [*state.silences, *(seat for seat, view in state.views.items() if view.loading)]
         wait.tell(detail, len(state.nodes), len({*topology.nodes, *state.nodes}))
     return state
 
@@ -256,9 +259,11 @@ def _answer_limit(state: ClusterState, context: RunContext) -> float:
     """Seconds that `await_views` waits for servers in this state."""
     reasons = {silence.reason for silence in state.silences.values()}
     if reasons == {"loading"}:
-        return LOADING_LIMIT
-    if not reasons and any(view.loading or view.trimming for view in state.views.values()):
-        return LOADING_LIMIT
+        return STALL_LIMIT
+    if not reasons and any(view.trimming for view in state.views.values()):
+        return TRIM_LIMIT
+    if not reasons and any(view.loading for view in state.views.values()):
+        return STALL_LIMIT
     if only_dropping(state.silences.values()):
         return DROPPING_LIMIT
     return ABSENT_LIMIT if _absent(state, context) else START_LIMIT

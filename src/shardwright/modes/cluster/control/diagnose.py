@@ -42,14 +42,18 @@ def unmet_error(
     login: Login | None,
     supervisor: Supervisor | None = None,
     before: ClusterState | None = None,
+    work: str = "",
 ) -> ApplyError:
-    """The error for a wait of `phase` that timed out because of the `unmet` nodes. It was planned on `before`."""
+    """The error for a wait of `phase` that timed out because of the `unmet` nodes.
+
+    It was planned on `before`. `work` is that of `WaitResult`.
+    """
     state = read_state(topology, transport)
     code, cause, hint = (
         _connection_cause(state, transport, prober, login)
         or disk_cause(state.views, supervisor)
         or loop_cause((before or state).views, state.views)
-        or _vague_cause(state)
+        or _vague_cause(state, work)
     )
     lines = [f"- {seat}: {lack}" for seat, lack in islice(unmet.items(), SHOWN)]
     if len(unmet) > SHOWN:
@@ -109,7 +113,9 @@ def _connection_cause(
     return None
 
 
-def _vague_cause(state: ClusterState) -> tuple[str, str, str]:
+def _vague_cause(state: ClusterState, work: str) -> tuple[str, str, str]:
+    if work:
+        return "wait-timed-out", work, LOOK_CLOSER
     if not state.agreed:
         return (
             "nodes-disagree",

@@ -145,7 +145,7 @@ def _writer(shard: Shard, state: ClusterState, order: Drill) -> Writer:
 
 
 def _await_whole(topology: Topology, state: ClusterState, context: RunContext) -> str:
-    """Wait until the cluster is whole, at most 90 seconds and two node timeouts. Returns what is still wrong."""
+    """Wait until the cluster is whole, with all its copies. Returns what is still wrong."""
     phase = Phase("wait for all nodes", (), Until.WHOLE, 90.0 + 2 * node_timeout(topology))
     unmet = PhaseWait(topology, context).wait(phase, state, lambda: False).unmet
     return "; ".join(f"{seat} {lack}" for seat, lack in [*unmet.items()][:3])

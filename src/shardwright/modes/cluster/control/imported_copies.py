@@ -14,6 +14,7 @@ from shardwright.modes.cluster.control.import_tasks import PHASE, TIMEOUT, text_
 from shardwright.modes.cluster.control.replication_watch import LONGEST, STALLED, replica_lags
 from shardwright.modes.cluster.plan.form import copy_seconds
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import number, parse_fields
 from shardwright.waiting import Wait
@@ -34,6 +35,7 @@ def await_copies(targets: Collection[Seat], before: ClusterState, context: RunCo
     if not links:
         return ""
     wait = Wait(context.clock, LONGEST + copy_seconds(before), 0.005, 0.5, context.progress, PHASE)
+    wait.work = ServerWork(context.transport, (*links.values(), *links))
     goals: dict[Seat, int] = {}
     lack = ""
     for _ in wait:

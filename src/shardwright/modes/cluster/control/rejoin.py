@@ -14,6 +14,7 @@ from shardwright.modes.cluster.plan.rejoin import rejoin_phases, release_phase
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.phase_frame import timed_out
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.run_context import RunContext
 from shardwright.waiting import Wait
 
@@ -46,5 +47,6 @@ def _await_copies(replicating: Phase, topology: Topology, context: RunContext) -
         return next((f"{step.node} has no whole copy yet" for step in replicating.steps if step.node not in links), "")
 
     wait = Wait(context.clock, replicating.limit, 0.2, longest_pause=1.0, progress=context.progress, phase="replicate")
+    wait.work = ServerWork(context.transport, topology.nodes)
     if lack := wait.still_missing(copying):
-        raise timed_out(replicating.name, replicating.limit, lack, LOOK_CLOSER)
+        raise timed_out(replicating.name, replicating.limit, wait.with_work(lack), LOOK_CLOSER)

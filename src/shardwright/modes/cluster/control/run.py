@@ -17,7 +17,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
-from shardwright.modes.cluster.control.converge import LOADING_LIMIT, Outcome, await_views, converge, spread_primaries
+from shardwright.modes.cluster.control.converge import Outcome, await_views, converge, spread_primaries
 from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.large_keys import large_keys
 from shardwright.modes.cluster.control.module_hazards import with_module_hazards
@@ -44,6 +44,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     differing_replicas,
     replica_findings,
 )
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
@@ -269,7 +270,7 @@ def wait_until_whole(topology: Topology, state: ClusterState, context: RunContex
 
 
 def await_ready(topology: Topology, context: RunContext) -> None:
-    """See `Mode.await_ready`. Unlike `wait_until_whole`, it sends no repairs, and it outlasts full copies."""
+    """See `Mode.await_ready`. Unlike `wait_until_whole`, it sends no repairs."""
     topology, state = refit(topology, await_views(topology, context), context.transport)
     if not_whole(topology, state):
         state = _await_copies(topology, context)
@@ -301,14 +302,12 @@ def _await_copies(topology: Topology, context: RunContext) -> ClusterState:
     """Wait until the cluster is whole. The limit counts from the end of the last load or full copy."""
     patience = WHOLE_LIMIT + failed_flag_limit(topology)
     wait = Wait(context.clock, patience, 0.1, longest_pause=1.0, progress=context.progress, phase="wait for all nodes")
+    wait.work = ServerWork(context.transport, topology.nodes)
     for _ in wait:
         state = read_state(topology, context.transport)
         unmet = not_whole(topology, state)
         if not unmet:
             break
-        loading = any(silence.reason == "loading" for silence in state.silences.values())
-        if loading or any(view.syncing or view.loading for view in state.views.values()):
-            wait.limit = min(wait.waited + patience, LOADING_LIMIT)
         seat, lack = next(iter(unmet.items()))
         wait.tell(f"{seat}: {lack}")
     return state

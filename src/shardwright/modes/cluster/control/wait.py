@@ -47,6 +47,7 @@ from shardwright.modes.cluster.replication_histories import awaits_other_history
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.loop_watch import LoopWatch
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.control.stopped_servers import Downtime
 from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
 from shardwright.modes.run_context import RunContext
@@ -72,10 +73,12 @@ class WaitResult:
     Attributes:
         state: the last state; None if the condition needed no full look.
         unmet: what nodes still lack; empty if the condition holds.
+        work: the load or copy that was unfinished at the end, in words.
     """
 
     state: ClusterState | None
     unmet: Unmet
+    work: str = ""
 
 
 class PhaseWait:
@@ -97,7 +100,8 @@ class PhaseWait:
             before: the state that the phase was planned on.
             retry: called before each look; sends postponed steps again, and returns whether any are left.
         """
-        wait = Wait(self._clock, phase.limit, SHORTEST, LONGEST)
+        work = ServerWork(self._transport, ())
+        wait = Wait(self._clock, phase.limit, SHORTEST, LONGEST, self._progress, phase.name, work)
         joining = JoinWait(self._topology, phase, before, self._transport, self._clock)
         returning = RestartWait(self._topology, phase, before)
         trial = SettingsTrial(phase, before.views, self._clock)
@@ -112,9 +116,11 @@ class PhaseWait:
                     return WaitResult(state, {})
                 if copies and (downtime.is_too_long(unmet) or loops.sees_loop()):
                     break
-                self._tell(phase, unmet)
+                self._tell(wait, unmet)
+                work.seats = self._with_their_shards(unmet)
                 wait.pause = min(max(SHORTEST, REST * len(unmet)), LONGEST)
-            return WaitResult(state, unmet or dict.fromkeys(self._seats[:1], "a step could not be sent"))
+            unmet = unmet or dict.fromkeys(self._seats[:1], "a step could not be sent")
+            return WaitResult(state, unmet, wait.with_work(""))
         finally:
             self._repair(phase, before, joining.plan_restore_phase())
 
@@ -128,11 +134,16 @@ class PhaseWait:
             said = f"{repair.name}: {refusal.step}: {refusal.message}"
             self._progress(ProgressEvent(Moment.WAITING, phase.name, said))
 
-    def _tell(self, phase: Phase, unmet: Unmet) -> None:
+    def _with_their_shards(self, unmet: Unmet) -> list[Seat]:
+        """Only the primary knows how far the snapshot for its replica is."""
+        shards = (shard for shard in self._topology.shards if any(seat in unmet for seat in shard.members))
+        return [seat for shard in shards for seat in shard.members]
+
+    def _tell(self, wait: Wait, unmet: Unmet) -> None:
         total = len({*self._seats, *unmet})
         first = next(iter(unmet.items()), None)
         detail = f"{first[0]}: {first[1]}" if first else ""
-        self._progress(ProgressEvent(Moment.WAITING, phase.name, detail, total - len(unmet), total))
+        wait.tell(detail, total - len(unmet), total)
 
     def _check(
         self, phase: Phase, before: ClusterState, joining: JoinWait, returning: RestartWait, trial: SettingsTrial

@@ -13,17 +13,17 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Silence
 from shardwright.modes.replication.control.save_files import LONGEST, SHORTEST, TIMEOUT, WaitContext
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.roll import BYTES_A_SECOND
 from shardwright.modes.replication.unsaved_copies import unsaved
 from shardwright.server.aof_rewrite import AofRewrite
 from shardwright.server.replies import parse_fields, text_of
+from shardwright.server.work import save_work
 from shardwright.waiting import Wait
 
 STALL_LIMIT = 600.0
 """Seconds without progress. The time to write all data is added, because a few huge keys show no progress."""
-ATTEMPTS = 3
-"""Further attempts of a server whose progress counts."""
 _INFO: Command = ("INFO", "server", "replication", "persistence")
 
 
@@ -46,10 +46,6 @@ class _Watch:
         """An attempt that was already running may succeed, although an earlier one has failed."""
         return rewrite.last_failed and (not rewrite.runs or rewrite.attempts > self.first.attempts)
 
-    def has_advanced(self, rewrite: AofRewrite) -> bool:
-        """A rewrite that begins again and again does not advance."""
-        return rewrite.saved_keys > self.latest.saved_keys and rewrite.attempts <= self.first.attempts + ATTEMPTS
-
 
 def await_saved(servers: Mapping[Seat, ObservedServer], context: WaitContext) -> str:
     """Wait for those of `servers` that are `unsaved`, as long as they advance. If none is, no server is asked.
@@ -65,15 +61,14 @@ def await_saved(servers: Mapping[Seat, ObservedServer], context: WaitContext) ->
         return ""
     total, change = len(watches), ""
     limit = STALL_LIMIT + max(watch.server.load.memory for watch in watches.values()) / BYTES_A_SECOND
-    wait = Wait(context.clock, limit, SHORTEST, progress=context.progress, phase="copies on disk")
+    work = ServerWork(context.transport, watches, save_work)
+    wait = Wait(context.clock, limit, SHORTEST, LONGEST, context.progress, "copies on disk", work)
     for _ in wait:
-        change = _look(watches, wait, context) or change
+        change = _look(watches, context) or change
         if not watches:
             return change
         seat, watch = next(iter(watches.items()))
-        wait.tell(f"{seat} {watch.latest}", total - len(watches), total)
-        # Progress starts the time of the wait again, so its pauses would not grow by themselves.
-        wait.pause = min(LONGEST, wait.pause * 1.1)
+        wait.tell("" if wait.with_work("") else f"{seat} writes its append-only file", total - len(watches), total)
     text = f"{seat} {watch.latest}, without progress for {limit:.0f} s; wanted its data on its disk"
     hint = f"check its disk (df -h, dmesg) and its log:  shardwright logs {ENVIRONMENT} {seat}  then run again"
     raise ApplyError("wait-timed-out", text, hint=hint)
@@ -89,7 +84,7 @@ def await_saved_for_proof(servers: Mapping[Seat, ObservedServer], context: WaitC
     return bool(awaited)
 
 
-def _look(watches: dict[Seat, _Watch], wait: Wait, context: WaitContext) -> str:
+def _look(watches: dict[Seat, _Watch], context: WaitContext) -> str:
     """Ask the servers, and drop those that need no more waiting. Returns which of them has changed, in words."""
     change = ""
     for seat, answer in context.transport.ask(dict.fromkeys(watches, (_INFO,)), timeout=TIMEOUT).items():
@@ -105,8 +100,6 @@ def _look(watches: dict[Seat, _Watch], wait: Wait, context: WaitContext) -> str:
             hint = "repair what its log names, send it BGREWRITEAOF, and run again. Don't stop its shard until then"
             raise ApplyError("persistence-failing", text, hint=hint)
         else:
-            if watch.has_advanced(rewrite):
-                wait.extend()
             watch.latest = rewrite
     return change
 

@@ -15,11 +15,12 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence, refusal_of
 from shardwright.modes.phase_frame import timed_out
 from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.stop_hazards import SETTINGS, CopyState, copy_state
 from shardwright.ports import RequireLock, Transport
 from shardwright.server.commands import RELEASE_WRITES, hold_writes
 from shardwright.server.replies import Unreadable, parse_fields, parse_settings, printable, text_of
-from shardwright.waiting import Wait
+from shardwright.waiting import STALL_LIMIT, Wait
 
 TIMEOUT = 10.0
 """Time limit in seconds for one answer."""
@@ -27,8 +28,6 @@ PAUSE = 120.0
 """Seconds after which paused writes continue by themselves, for example if the run is killed."""
 CATCH_UP_LIMIT = 30.0
 """Time limit in seconds for the replicas to confirm the last write."""
-LOADING_LIMIT = 3600.0
-"""Time limit in seconds for a server to load its data."""
 
 
 class PauseContext(WaitContext, Protocol):
@@ -101,7 +100,7 @@ def await_loaded(seats: Iterable[Seat], context: WaitContext) -> None:
         late = (seat for seat, answer in answers if isinstance(answer, Silence) and answer.reason == "loading")
         return next((f"{seat} is loading its data" for seat in late), "")
 
-    _wait("load data", LOADING_LIMIT, loading, context)
+    _wait("load data", STALL_LIMIT, loading, context, ServerWork(context.transport, questions))
 
 
 def _behind(primaries: Iterable[Seat], transport: Transport) -> str:
@@ -115,7 +114,9 @@ def _behind(primaries: Iterable[Seat], transport: Transport) -> str:
     return ""
 
 
-def _wait(phase: str, limit: float, lack: Callable[[], str], context: WaitContext) -> None:
+def _wait(
+    phase: str, limit: float, lack: Callable[[], str], context: WaitContext, work: ServerWork | None = None
+) -> None:
     hint = f"see what the servers do: shardwright status {ENVIRONMENT}  then run the same command again"
-    wait = Wait(context.clock, limit, 0.1, longest_pause=1.0, progress=context.progress, phase=phase)
-    wait.until(lack, lambda detail: timed_out(phase, limit, detail, hint))
+    wait = Wait(context.clock, limit, 0.1, longest_pause=1.0, progress=context.progress, phase=phase, work=work)
+    wait.until(lack, lambda detail: timed_out(phase, limit, wait.with_work(detail), hint))

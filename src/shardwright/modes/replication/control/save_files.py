@@ -13,10 +13,12 @@ from shardwright.model.plan import Phase
 from shardwright.model.progress import Progress
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.ports import Clock, Transport
 from shardwright.server.commands import REWRITE_AOF, SAVE_SNAPSHOT
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.replies import Unreadable, number, parse_fields, text_of
+from shardwright.server.work import save_work
 from shardwright.waiting import Wait
 
 TIMEOUT = 10.0
@@ -83,12 +85,12 @@ _AOF = _File(
 
 
 def save_snapshots(nodes: Sequence[Seat], phase: Phase, context: WaitContext) -> dict[Seat, str]:
-    """Save a new snapshot on each of `nodes` within the limit of `phase`. Returns the servers that failed, and why."""
+    """Save a new snapshot on each of `nodes`, as long as that advances. Returns the servers that failed, and why."""
     return _save(_SNAPSHOT, nodes, phase, context)
 
 
 def rewrite_aofs(nodes: Sequence[Seat], phase: Phase, context: WaitContext) -> dict[Seat, str]:
-    """Write a new append-only file on each of `nodes` within the limit of `phase`.
+    """Write a new append-only file on each of `nodes`, as long as that advances.
 
     Returns the servers that failed, and why.
     """
@@ -117,6 +119,7 @@ def _save(file: _File, nodes: Sequence[Seat], phase: Phase, context: WaitContext
     failed: dict[Seat, str] = {}
     begun: dict[Seat, int] = {}
     wait = Wait(context.clock, phase.limit, SHORTEST, LONGEST, context.progress, phase.name)
+    wait.work = ServerWork(context.transport, left, save_work)
     for _ in wait:
         first_of_each_host = {seat.host: seat for seat in reversed(left)}
         for seat in first_of_each_host.values():
@@ -128,7 +131,7 @@ def _save(file: _File, nodes: Sequence[Seat], phase: Phase, context: WaitContext
         if not left:
             return failed
         wait.tell(f"{left[0]} saves a new {file.name}", len(nodes) - len(left), len(nodes))
-    return failed | dict.fromkeys(left, f"no new {file.name} was saved within {phase.limit:.0f} s")
+    return failed | dict.fromkeys(left, wait.with_work(f"no new {file.name} was saved within {phase.limit:.0f} s"))
 
 
 def _go_on(file: _File, seat: Seat, begun: dict[Seat, int], transport: Transport) -> str | None:

@@ -11,16 +11,18 @@ from shardwright.model.seat import Seat
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wire import Command, Reply, Silence
 from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.ports import Supervisor
 from shardwright.server.commands import config_set
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
+from shardwright.server.work import save_work
 from shardwright.waiting import Wait
 
 TIMEOUT = 10.0
 """Time limit in seconds for one answer."""
 REWRITE_LIMIT = 900.0
-"""Seconds to wait for a rewrite of the append-only file. A server refuses to stop during its first one."""
+"""Seconds for a rewrite of the append-only file without progress. A server refuses to stop during its first one."""
 _NAMES = ("dir", "dbfilename", "appenddirname", "appendfilename", "cluster-config-file")
 _SETTINGS = (*_NAMES, "save", "appendonly", "cluster-enabled", "port", "tls-port", ON_EXIT)
 _DISK = ("rdb_last_bgsave_status", "aof_last_write_status", "aof_last_bgrewrite_status")
@@ -47,6 +49,7 @@ def take_over(seat: Seat, context: WaitContext, supervisor: Supervisor) -> str:
 def _await_rewrite(seat: Seat, context: WaitContext) -> Mapping[str, str]:
     """The fields of INFO, once the server does not rewrite its append-only file."""
     wait = Wait(context.clock, REWRITE_LIMIT, 0.5, progress=context.progress, phase="take over")
+    wait.work = ServerWork(context.transport, [seat], save_work)
     for _ in wait:
         info = parse_fields(text_of(_ask(seat, ("INFO",), context)))
         if "1" not in (info.get("aof_rewrite_in_progress"), info.get("aof_rewrite_scheduled")):

@@ -17,6 +17,7 @@ from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wire import Silence, refusal_of
 from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.control.blocked_servers import refuse_blocked
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.security.tls_phases import (
     ANNOUNCED,
     CLOSING,
@@ -101,7 +102,7 @@ class TlsChange:
         if refusals := self._send(phase):
             raise _not_changed(phase, refusals)
         seats = [step.node for step in phase.steps]
-        wait = Wait(self.clock, phase.limit, PACE)
+        wait = Wait(self.clock, phase.limit, PACE, work=ServerWork(self.transport, seats))
         wait.until(lambda: self._lacking(phase.until, seats), lambda lacking: _not_changed(phase, lacking))
 
     def _changes(self, seats: Iterable[Seat]) -> tuple[Change, ...]:

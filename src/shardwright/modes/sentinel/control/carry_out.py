@@ -23,6 +23,7 @@ from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER, disk_cause
 from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
 from shardwright.modes.replication.resync_loop import loop_cause
 from shardwright.modes.run_context import RunContext
@@ -149,7 +150,9 @@ class PhaseRunner:
         clock = self.context.clock
         trial = SettingsTrial(phase, before.servers, clock)
         all_ran = clock.now()
-        for waited in Wait(clock, phase.limit, 0.1, longest_pause=0.3):
+        work = ServerWork(self.context.transport, self.topology.nodes)
+        wait = Wait(clock, phase.limit, 0.1, 0.3, progress.progress, progress.name, work)
+        for waited in wait:
             state = observe(self.topology, self.context.transport)
             if phase.until is not Until.REPLICATING or all(s.reason != "refused" for s in state.silences.values()):
                 all_ran = clock.now()
@@ -167,8 +170,9 @@ class PhaseRunner:
             if unlinked(state) and loop_cause(before.servers, state.servers):
                 phase = replace(phase, limit=waited)
                 break
-            progress.tell(detail)
-        progress.result = detail
+            wait.tell(detail)
+            wait.pause = 1.0 if wait.with_work("") else 0.1
+        progress.result = detail = wait.with_work(detail)
         raise self._timed_out(phase, lacking, detail, before, state)
 
     def _timed_out(

@@ -6,7 +6,7 @@ wait has a time limit.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from itertools import count
 
@@ -23,6 +23,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     compare_replicas,
     differing_replicas,
 )
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_unreviewed
 from shardwright.modes.run_context import RunContext
@@ -36,7 +37,7 @@ from shardwright.modes.sentinel.state import State, busy, incomplete, loading, s
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
-from shardwright.waiting import Wait
+from shardwright.waiting import STALL_LIMIT, Wait
 
 ROUNDS = 12
 """How many phases more than first planned a run may carry out. After that, it gives up."""
@@ -52,8 +53,6 @@ ABSENT_LIMIT = 5.0
 """Time limit in seconds for a start if no server answers and this run does not start any."""
 CONTACT_LIMIT = 30.0
 """Time limit in seconds for replicas and Sentinels to find each other."""
-LOADING_LIMIT = 3600.0
-"""Time limit in seconds for a server to load its data."""
 _STARTING = frozenset({"refused", "closed", "loading"})
 
 
@@ -149,15 +148,21 @@ def await_settled(topology: Topology, context: RunContext, *, repairing: bool = 
             limit = DROPPING_LIMIT
         for silence in state.silences.values():
             return f"{silence.seat}: {silence.detail}", limit
-        return loading(state), LOADING_LIMIT
+        return loading(state), STALL_LIMIT
 
-    state, left = _wait("answers", starting, topology, context)
+    state, left = _wait("answers", starting, topology, context, _loading_servers)
     if left or state.silences:
         return state
     patience = 0.0
     if not repairing and not topology.standalone:
         patience = int(dict(topology.options)["down-after-milliseconds"]) / 1000 + GREETINGS
-    state = _wait("answers", lambda s: (unsettled(s), patience + FAILOVER_LIMIT * bool(busy(s))), topology, context)[0]
+    state = _wait(
+        "answers",
+        lambda s: (unsettled(s), patience + FAILOVER_LIMIT * bool(busy(s))),
+        topology,
+        context,
+        _loading_servers,
+    )[0]
     return await_attached(topology, state, context)
 
 
@@ -186,11 +191,21 @@ def await_failover_end(topology: Topology, context: RunContext) -> State:
 
 
 def await_contact(phase: str, copying: float, topology: Topology, context: RunContext) -> State:
-    """Wait until all replicas have full copies, for at most `copying` seconds, and the Sentinels know all members.
+    """Wait until all replicas have full copies, and the Sentinels know all members.
 
-    Returns the last state, even if time runs out.
+    Replicas get `copying` seconds to begin their copies. Returns the last state, even if time runs out.
     """
-    _wait(phase, lambda state: ("" if state.silences else unlinked(state), copying), topology, context)
+
+    def uncopied(state: State) -> tuple[str, float]:
+        for silence in state.silences.values():
+            # A replica may be too busy with its copy to answer.
+            is_at_work = silence.reason == "loading" or (silence.reason == "timed-out" and silence.seat in receivers)
+            return f"{silence.seat}: {silence.detail}" if is_at_work else "", copying
+        receivers.update(seat for seat, view in state.servers.items() if view.syncing)
+        return loading(state) or unlinked(state), copying
+
+    receivers: set[Seat] = set()
+    _wait(phase, uncopied, topology, context, lambda _: topology.nodes)
     _wait(phase, lambda state: (still_held(state.staying), RELEASE_LIMIT), topology, context)
     return _wait(phase, lambda state: (incomplete(topology, state), CONTACT_LIMIT), topology, context)[0]
 
@@ -207,21 +222,23 @@ def await_whole(phase: str, limit: float, topology: Topology, context: RunContex
     return incomplete(topology, state) or second_primary(state)
 
 
-def await_copies(topology: Topology, context: RunContext) -> None:
-    """Wait as long as a replica is receiving a full copy. One that is only trying to connect gets `CONTACT_LIMIT`."""
-
-    def copying(state: State) -> tuple[str, float]:
-        active = any(view.syncing or view.loading for view in state.servers.values())
-        return unlinked(state), LOADING_LIMIT if active else CONTACT_LIMIT
-
-    _wait("replicas", copying, topology, context)
+def _loading_servers(state: State) -> list[Seat]:
+    return [*state.silences, *(seat for seat, view in state.servers.items() if view.loading)]
 
 
 def _wait(
-    phase: str, waiting: Callable[[State], tuple[str, float]], topology: Topology, context: RunContext
+    phase: str,
+    waiting: Callable[[State], tuple[str, float]],
+    topology: Topology,
+    context: RunContext,
+    workers: Callable[[State], Iterable[Seat]] = lambda _: (),
 ) -> tuple[State, str]:
-    """Wait until `waiting` returns an empty text, or until its time limit. Returns the last state and the last text."""
-    wait = Wait(context.clock, 0.0, 0.1, longest_pause=1.0, progress=context.progress, phase=phase)
+    """Wait until `waiting` returns an empty text, or until its time limit. Returns the last state and the last text.
+
+    The limit counts from the last progress of the loads and copies of `workers`.
+    """
+    work = ServerWork(context.transport, ())
+    wait = Wait(context.clock, 0.0, 0.1, longest_pause=1.0, progress=context.progress, phase=phase, work=work)
     for _ in wait:
         state = observe(topology, context.transport)
         context.keys.see(observed_copies(state))
@@ -229,4 +246,5 @@ def _wait(
         if not detail:
             break
         wait.tell(detail)
+        work.seats = workers(state)
     return state, detail

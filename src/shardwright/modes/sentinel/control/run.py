@@ -31,7 +31,6 @@ from shardwright.modes.sentinel.control.converge import (
     CONTACT_LIMIT,
     await_attached,
     await_contact,
-    await_copies,
     await_settled,
     converge,
 )
@@ -199,7 +198,6 @@ def _retire(topology: Topology, state: State, context: RunContext, reviewed: Col
 def await_ready(topology: Topology, context: RunContext) -> None:
     """See `Mode.await_ready`."""
     await_settled(topology, context)
-    await_copies(topology, context)
     state = await_contact("replicas", CONTACT_LIMIT, topology, context)
     await_proxies(topology, state, context)
     await_saved_for_proof(state.staying, context)

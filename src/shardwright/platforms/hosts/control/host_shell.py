@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Container, Iterable
+from functools import partial
 from itertools import chain
 
 from shardwright.errors import ObservationError
+from shardwright.model.progress import Progress, no_progress
 from shardwright.model.script_output import Output
+from shardwright.model.work import Work
+from shardwright.platforms import file_work
 from shardwright.platforms.hosts import bootstrap
 from shardwright.platforms.hosts.control.connections import Connections
+from shardwright.platforms.hosts.control.slow_changes import in_turn, too_slow, while_working
 from shardwright.platforms.hosts.script_errors import host_error, password_rejected, require_run
-from shardwright.spec.model import HostSpec
+from shardwright.spec.model import ClusterSpec, HostSpec
 
 
 class HostShell:
@@ -20,11 +26,24 @@ class HostShell:
         connections: the logins of the front end.
         left_out: names of the hosts on which no script may run (``--limit``).
         folder: the `folder_key` of the cluster.
+        spec: the cluster. With it, other runs can name it, and a change may last as long as its servers save or load.
+
+    Attributes:
+        progress: is told what a change waits for.
     """
 
-    def __init__(self, connections: Connections, left_out: Container[str] = (), *, folder: str = "") -> None:
+    def __init__(
+        self,
+        connections: Connections,
+        left_out: Container[str] = (),
+        *,
+        folder: str = "",
+        spec: ClusterSpec | None = None,
+    ) -> None:
         self._connections, self._left_out = connections, left_out
-        self._change = f"{bootstrap.CHANGE} {folder}"
+        self._change = f"{bootstrap.CHANGE} {shlex.join((folder, spec.name if spec else ''))}"
+        self._data_root = str(spec.paths.data / spec.name) if spec else ""
+        self.progress: Progress = no_progress
 
     def read(self, host: HostSpec, script: str, *, seconds: float) -> Output:
         """See `ports.Shell.read`."""
@@ -32,6 +51,23 @@ class HostShell:
 
     def change(self, host: HostSpec, script: str, *, seconds: float, attachment: bytes = b"") -> Output:
         """See `ports.Shell.change`."""
+        run = partial(self._try_change, host, script, attachment)
+
+        def attempt() -> Output:
+            if not self._data_root:
+                return run(seconds)
+            return while_working(host, run, seconds, partial(self._work, host), self.progress)
+
+        return in_turn(host, attempt, self.progress)
+
+    def _work(self, host: HostSpec) -> list[Work]:
+        try:
+            output = self.read(host, file_work.work_script(self._data_root), seconds=file_work.SECONDS)
+        except ObservationError:
+            return []  # the change itself reports a lost host
+        return file_work.parse_work(host.name, output.lines)
+
+    def _try_change(self, host: HostSpec, script: str, attachment: bytes, seconds: float) -> Output:
         if not attachment:
             return self._run(host, self._change, f"{script}\n{bootstrap.COMPLETE}", seconds)
         root = self._root(host)
@@ -60,12 +96,7 @@ class HostShell:
         try:
             code, stdout, stderr = self._connections.run(host, stdin, seconds)
         except TimeoutError as error:
-            raise host_error(
-                "host-too-slow",
-                host,
-                f"not finished after {seconds:g} s; the step may still finish there",
-                hint="check the host's load and network, then run again: it skips what is already done",
-            ) from error
+            raise too_slow(host, f"not finished after {seconds:g} s") from error
         except OSError as error:
             raise host_error(
                 "connection-lost",

@@ -29,6 +29,7 @@ from shardwright.platforms.kubernetes.control.coming_restarts import OLD_TEMPLAT
 from shardwright.platforms.kubernetes.control.disk_pods import end_disk_pods
 from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca, refuse_other_encryption
 from shardwright.platforms.kubernetes.control.key_record import read_key_record, record_name, write_key_record
+from shardwright.platforms.kubernetes.control.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.lease import LeaseLock
 from shardwright.platforms.kubernetes.control.look_pods import Places
 from shardwright.platforms.kubernetes.control.lost_nodes import LostMember, fence, lost_members, missing_fence
@@ -456,7 +457,9 @@ class KubernetesPlatform:
     @property
     def wait(self) -> PodWait:
         """Waits for the pods, and reports the progress."""
-        return PodWait(self.api, self.clock, self.spec.name, self.progress, self.stranded)
+        return PodWait(
+            self.api, self.clock, self.spec.name, self.progress, self.stranded, partial(last_saves, self.api)
+        )
 
     def use_addresses(self, spec: ClusterSpec, certificates: Certificates | None) -> None:
         """Continue with a spec that has other outer addresses, and with the certificates for them."""

@@ -14,6 +14,7 @@ from uuid import uuid4
 
 from shardwright.errors import ApplyError
 from shardwright.model.progress import Progress
+from shardwright.model.work import Work
 from shardwright.platforms.kubernetes.control.api import Api, Object
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.pods import HOPELESS, SLOW, PodState, last_warnings, pod_state, remedy
@@ -91,13 +92,21 @@ class PodWait:
         cluster: name of the cluster.
         progress: is told which pod is missing, and why.
         stranded: the pods that keep a volume on a lost node, and why they do.
+        work: tells how far the last saves of these pods are.
     """
 
     def __init__(
-        self, api: Api, clock: Clock, cluster: str, progress: Progress, stranded: Mapping[str, str] | None = None
+        self,
+        api: Api,
+        clock: Clock,
+        cluster: str,
+        progress: Progress,
+        stranded: Mapping[str, str] | None = None,
+        work: Callable[[Iterable[str]], Iterable[Work]] = lambda _: (),
     ) -> None:
         self._api, self._clock, self._cluster, self._progress = api, clock, cluster, progress
         self._stranded = stranded or {}
+        self._work = work
 
     def until_running(
         self,
@@ -122,7 +131,8 @@ class PodWait:
         Raises:
             ApplyError: ``pods-not-running``, with the reason for each pod.
         """
-        wait = Wait(self._clock, LIMIT, progress=self._progress, phase="pods")
+        ending: list[str] = []
+        wait = Wait(self._clock, LIMIT, progress=self._progress, phase="pods", work=lambda: self._work(ending))
         old = but or {}
         since: dict[str, float] = {}
         refusals = _Refusals(self._api, self._clock)
@@ -135,6 +145,7 @@ class PodWait:
                 missing = [p.name for p in starting if waited - since.setdefault(p.starting, waited) < check_limit]
             if not missing:
                 return pods
+            ending[:] = [name for name in missing if name in pods and pods[name].leaving and pods[name].running]
             reasons = self._reasons(missing, pods, waited)
             stuck = [pods[n] for n in missing if n in pods and _is_stuck(pods[n], reasons[n][0])]
             reasons |= self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}

@@ -1,0 +1,32 @@
+"""The loads, copies and saves of one server, from the fields of `INFO persistence` and `INFO replication`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from shardwright.model.work import Work
+from shardwright.server.replies import number
+
+
+def copy_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
+    """What keeps this server from serving, or its replicas from being in step. A routine save is no such work."""
+    is_copying = info.get("master_sync_in_progress") == "1"
+    if "1" in (info.get("loading"), info.get("async_loading")):
+        title = f"{name} loads its {'copy' if is_copying else 'data'}"
+        yield Work(title, number(info, "loading_loaded_bytes"), number(info, "loading_total_bytes"))
+    elif is_copying and (received := number(info, "master_sync_read_bytes")):
+        yield Work(f"{name} receives its copy", received, number(info, "master_sync_total_bytes"))
+    if any(",state=wait_bgsave," in value for value in info.values()):
+        # A server has one child at a time, so a copy may have to wait for a rewrite.
+        yield from _child_work(name, info, "sends a full copy")
+
+
+def save_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
+    """The snapshot or the append-only file that this server is writing."""
+    return _child_work(name, info, "saves a snapshot")
+
+
+def _child_work(name: str, info: Mapping[str, str], snapshot: str) -> Iterator[Work]:
+    if total := number(info, "current_save_keys_total"):
+        action = "writes its append-only file" if info.get("aof_rewrite_in_progress") == "1" else snapshot
+        yield Work(f"{name} {action}", number(info, "current_save_keys_processed"), total, in_keys=True)
