@@ -12,6 +12,7 @@ from pathlib import Path
 from tests.faults import engines, sandbox
 from tests.faults.faults import BAD_DISKS, FAULTS, SECOND_FAULTS, VICTIMS
 from tests.faults.rounds import CHANGES, Series
+from tests.kit.conditions import CONDITIONS, USUAL
 from tests.kit.releases import Missing
 
 
@@ -29,6 +30,7 @@ def parse():
     add("--persistence", choices=("aof", "snapshots"), help="instead of the seed's")
     add("--databases", type=int, help="instead of the seed's")
     add("--upgrade-to", choices=engines.ENGINES, help="default: another build of the same version")
+    add("--condition", choices=[name for name, one in CONDITIONS.items() if not one.evicts], help="see tests/kit")
     add("--node-timeout", type=int, default=3, metavar="SECONDS")
     add("--without", choices=("guard", "database-rule", "imports"), nargs="+", default=(), help="switch these off")
     add("--logs", type=Path, help="where failed rounds keep their files; default: the temporary directory")
@@ -78,9 +80,11 @@ def main():
     options.programs = {name: engines.install_redis(path, options.directory / name) for name, path in programs.items()}
     sandbox.prepare(options.directory)
     seed, left, failures = options.seed, options.rounds, 0
-    while left > 0:
-        played, passed = play(options, seed, left)
-        seed, left, failures = seed + 1, left - played, failures + (not passed)
+    options.condition = CONDITIONS.get(options.condition, USUAL)
+    with options.condition.variables() as options.variables:
+        while left > 0:
+            played, passed = play(options, seed, left)
+            seed, left, failures = seed + 1, left - played, failures + (not passed)
     if not failures:
         shutil.rmtree(options.directory)
     return int(failures > 0)

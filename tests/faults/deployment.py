@@ -14,6 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.faults.wire import Connection, Refusal
+from tests.kit.conditions import USUAL
 from tests.kit.processes import kill_working_in
 
 NAME = "faults"
@@ -82,6 +83,7 @@ class Deployment:
             "security": {field: {"env": field.upper()} for field, word in passwords.items() if word},
             "settings": {"tcp-backlog": self.backlog, "maxmemory": "64mb", "repl-diskless-sync-delay": 0},
         }
+        spec["settings"] |= self.options.condition.settings
         if not self.sharded:
             return spec | {"sentinel": {"down_after": timeout, "failover_timeout": 2 * timeout}}
         spec["settings"]["cluster-node-timeout"] = 1000 * timeout
@@ -103,7 +105,8 @@ class Deployment:
         environment = {name: os.environ[name] for name in ("PATH", "HOME", "LANG") if name in os.environ}
         environment |= {"PASSWORD": self.wanted_password, "PREVIOUS": self.previous, "RETIRED": self.retired}
         self.note(f"$ shardwright {' '.join(map(str, words))}")
-        return Command(self, [*program, *words], environment)
+        limit = RUN_LIMIT if self.options.condition is USUAL else 10 * RUN_LIMIT
+        return Command(self, [*program, *words], environment | self.options.variables, limit)
 
     def script(self, name, verb, port):
         """Run `shardwright-service` or `shardwright-guard`."""
@@ -145,8 +148,8 @@ class Deployment:
 class Command:
     """A running command. `lines` grows with its output."""
 
-    def __init__(self, deployment, words, environment):
-        self.deployment, self.lines = deployment, []
+    def __init__(self, deployment, words, environment, limit=RUN_LIMIT):
+        self.deployment, self.lines, self.limit = deployment, [], limit
         self.process = subprocess.Popen(
             words,
             cwd=deployment.directory,
@@ -178,7 +181,7 @@ class Command:
     def wait(self):
         """The exit code. Raises `subprocess.TimeoutExpired` if the command hangs."""
         try:
-            code = self.process.wait(RUN_LIMIT)
+            code = self.process.wait(self.limit)
         finally:
             self.kill()
         self.reader.join(10)

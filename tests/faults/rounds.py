@@ -11,12 +11,13 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 
+import redis
 from tests.faults import checker, engines
 from tests.faults.checker import Problem
 from tests.faults.deployment import Deployment
 from tests.faults.faults import BAD_DISKS, Fault
 from tests.faults.history import Outcome, slot_of
-from tests.faults.wire import Connection
+from tests.faults.wire import ADDRESS, Connection
 from tests.faults.writers import LIBRARY, Writer, Writers
 
 CHANGES = ("grow", "shrink", "roll", "upgrade", "rotate", "backup", "restore", "none")
@@ -77,6 +78,8 @@ class Series:
             for port in checker.await_shards(deployment):
                 with Connection(port, deployment.password) as primary:
                     primary.call("FUNCTION", "LOAD", LIBRARY)
+                with redis.Redis(ADDRESS, port, password=deployment.password, decode_responses=True) as primary:
+                    self.options.condition.fill(primary)
             writer = Writer(deployment, self.history, f"{self.seed}.0", range(deployment.databases))
             end = time.monotonic() + checker.CATCH_UP
             while result.confirmed < FIRST_WRITES and time.monotonic() < end:

@@ -32,6 +32,7 @@ def slow(*, save: float, load: float) -> Condition:
     return Condition(add_ballast, slow_settings(KEYS, save=save, load=load) | ANSWERS_WHILE_LOADING)
 
 
+USUAL = Condition(lambda _: None)
 CONDITIONS = {
     # A restart loads, copies, and loads again. That outlasts the two minutes that it gets without progress.
     "slow": slow(save=40, load=45),
