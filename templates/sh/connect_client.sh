@@ -3,10 +3,16 @@
 connect() {
     case $1 in localhost | 127.0.0.1 | ::1) trust=--insecure ;; *) trust="--cacert $certificates/ca.crt" ;; esac
     # shellcheck disable=SC2086  # an option and its value
-    sed 's/^QUIT.*/ECHO +OK/' | timeout "$patience" "$client" -h "$1" -p "$2" --tls $trust \
+    without_quit | timeout "$patience" "$client" -h "$1" -p "$2" --tls $trust \
         --cert "$certificates/tls.crt" --key "$certificates/tls.key" |
         sed 's/^PONG$/+&/; s/^OK$/+&/; s/^[A-Z][A-Z]* /-&/'
 }
 
 hang_up='' # the client closes the connection
 can_connect() { command -v "$client" >/dev/null; }
+
+without_quit() { # line by line: sed would hold all back until the end
+    while IFS= read -r request; do
+        case $request in QUIT*) echo 'ECHO +OK' ;; *) printf '%s\n' "$request" ;; esac
+    done
+}

@@ -26,7 +26,13 @@ within() { # SECONDS COMMAND...: repeats it until it succeeds
 
 leads() { to_server 'INFO replication' && has '^role:master' && has ',state=online,'; }
 
-keeps_replicas() { leads && sleep 2 && leads; } # replicas that stop at the same time are gone by then
+keeps_replicas() {
+    to_server 'INFO replication'
+    # shellcheck disable=SC2046  # a list
+    ! has '^slave0:' || await_successor sentinel "$address" "$port" $(
+        printf '%s\n' "$said" | sed -n 's/^slave[0-9]*:ip=\(.*\),port=\([0-9]*\),state=.*/\1:\2/p')
+    leads && sleep 2 && leads # replicas that stop at the same time are gone by then
+}
 
 online_replicas() { printf '%s\n' "$said" | sed -n 's/^slave[0-9]*:ip=\(.*\),port=\([0-9]*\),state=online,.*/\1:\2/p'; }
 

@@ -80,8 +80,9 @@ def test_a_primary_that_is_killed_before_its_copy_is_on_disk_lets_its_restarted_
         made.wait_for_files(3)
         with unsaved_copy(made.client(0), made.client(3), "{a0}filler"):
             made.write(0, 100)
+            made.client(3).execute_command("CLUSTER FAILOVER")
+            wait_for(lambda: made.role(0) == "slave" and made.in_step(0), "the replica has taken over")
             made.must("stop", 0)
-            wait_for(lambda: made.role(3) == "master", "the replica has taken over")
             made.kill(3)
         made.start(0)
         made.start(3)

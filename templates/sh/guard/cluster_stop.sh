@@ -11,6 +11,8 @@ hand_over() { # never fails; it logs problems, and the stop continues
         tell "no majority of primaries is left to elect a replica: stopping without a handover"
         return 0
     fi
+    # shellcheck disable=SC2086  # a list
+    await_successor guard "$address" "$asked" $shard
     reached=$offset start=$(ticks)
     while choose_in_step && [ $(($(ticks) - start)) -lt 1000 ]; do
         tell "$best takes over before this server stops: CLUSTER FAILOVER"

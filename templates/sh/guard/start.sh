@@ -146,11 +146,14 @@ end() { # PORT
 handover() { # PORT
     paths "$1"
     read_conf
+    await_own_copy "$address" "$asked" "$data"
     has_shard "$1" || return 0
     note_stop
-    [ "${role:-master}" = master ] || return 0
-    hand_over "$1"
-    note_stop
+    if [ "${role:-master}" = master ]; then
+        hand_over "$1"
+        note_stop
+    fi
+    [ "${role-}" != slave ] || dismiss_clients "$address" "$asked" "$pidfile"
     return 0
 }
 

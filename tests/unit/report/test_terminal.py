@@ -121,7 +121,7 @@ def test_json_prints_json_only() -> None:
 
 def test_plain_progress_is_a_line_an_event_and_says_nothing_twice() -> None:
     stream = io.StringIO()
-    times = iter([100.0, 100.5, 101.25, 102.0, 103.0])
+    times = iter([100.0, 100.5, 101.25, 101.5, 102.0, 103.0])
     progress = PlainProgress(stream, now=lambda: next(times))
     waiting = ProgressEvent(Moment.WAITING, "join the nodes", "waiting for cache-2\nto answer", 3, 6)
     for event in (

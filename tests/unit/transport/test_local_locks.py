@@ -89,3 +89,20 @@ def test_a_slow_change_in_one_folder_does_not_hold_up_another_folder(spec, tmp_p
         wait_for((tmp_path / "begun").exists)
         change(spec("two", 7100), "touch other")
         assert first.result() == ("script",)
+
+
+def test_a_change_names_the_cluster_that_has_its_host_and_waits_for_it(spec, tmp_path):
+    holder, events = spec("one", 7000), []
+    host, folder = holder.hosts[0], folder_key(holder)
+    first, second = HostShell(SshConnections(), folder=folder, spec=holder), HostShell(SshConnections(), folder=folder)
+    second.progress = events.append
+    hold = f'cd "{tmp_path}"; touch begun; timeout 200 sh -c "until [ -e go ]; do sleep 0.2; done"; echo first >>order'
+    with ThreadPoolExecutor() as pool:
+        pool.submit(first.change, host, hold, seconds=300)
+        wait_for((tmp_path / "begun").exists)
+        result = pool.submit(second.change, host, f'echo second >>"{tmp_path}/order"', seconds=60)
+        wait_for(lambda: events)
+        (tmp_path / "go").touch()
+        assert result.result().ok
+    assert events[0].detail.startswith(f"waits for a change of {holder.name} (pid ")
+    assert (tmp_path / "order").read_text() == "first\nsecond\n"

@@ -125,7 +125,7 @@ class PhaseRunner:
         if changed := changed_role(steps, before, self.context.transport):
             return changed
         sending.record_restarts(steps)
-        restart(steps, self.context.supervisor, self.context)
+        restart(steps, before.views, self.context.supervisor, self.context)
         return ""
 
     def _require_bus(self, phase: Phase, before: ClusterState) -> None:

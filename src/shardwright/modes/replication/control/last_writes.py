@@ -5,14 +5,15 @@ A primary saves all writes by itself. The pause gives them to the replicas, too,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+import threading
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Protocol
 
 from shardwright.errors import ApplyError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.seat import Seat
-from shardwright.model.wire import Silence, refusal_of
+from shardwright.model.wire import Answer, Silence, refusal_of
 from shardwright.modes.phase_frame import timed_out
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.control.server_work import ServerWork
@@ -64,22 +65,46 @@ def answering(seats: Iterable[Seat], transport: Transport) -> list[Seat]:
 def writes_paused(primaries: Collection[Seat], context: PauseContext) -> Iterator[None]:
     """Pause writes, and wait until the linked replicas have all earlier ones. After an error, writes continue.
 
+    The block must not use the transport: another thread renews the pause.
+
     Raises:
         ApplyError: ``step-refused``, ``wait-timed-out``.
     """
     transport = context.transport
     context.require_lock()
     try:
-        answers = transport.ask(dict.fromkeys(primaries, (hold_writes(round(PAUSE * 1000)),)), timeout=TIMEOUT)
-        for seat, answer in answers.items():
+        for seat, answer in _pause(primaries, transport).items():
             if why := refusal_of(answer):
                 hint = "fix what the server reports; then run the same command again"
                 raise ApplyError("step-refused", f"{seat} did not pause writes: {why}", hint=hint)
         _wait("pause writes", CATCH_UP_LIMIT, lambda: _behind(primaries, transport), context)
-        yield
+        with _renewing_pause(primaries, transport):
+            yield
     except BaseException:
         release_writes(primaries, transport)
         raise
+
+
+def _pause(primaries: Collection[Seat], transport: Transport) -> Mapping[Seat, Answer]:
+    return transport.ask(dict.fromkeys(primaries, (hold_writes(round(PAUSE * 1000)),)), timeout=TIMEOUT)
+
+
+@contextmanager
+def _renewing_pause(primaries: Collection[Seat], transport: Transport) -> Iterator[None]:
+    """The last save of a replica may outlast a pause. It would then lack the writes that follow."""
+    end = threading.Event()
+
+    def renew() -> None:
+        while not end.wait(PAUSE / 4):
+            _pause(primaries, transport)
+
+    renewal = threading.Thread(target=renew, daemon=True)
+    renewal.start()
+    try:
+        yield
+    finally:
+        end.set()
+        renewal.join(2 * TIMEOUT)
 
 
 def release_writes(seats: Iterable[Seat], transport: Transport) -> None:

@@ -7,15 +7,23 @@ from collections.abc import Mapping, Sequence
 from shardwright.errors import ApplyError
 from shardwright.model.plan import Phase, Restart, Until
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.save_files import WaitContext
+from shardwright.modes.replication.control.save_files import TIMEOUT, WaitContext
 from shardwright.modes.replication.control.stopped_servers import with_last_words
 from shardwright.modes.replication.control.takeover import take_over
+from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.ports import Supervisor, Transport
+from shardwright.server.commands import config_set
+from shardwright.server.last_save import ON_EXIT
 from shardwright.server.replies import printable
 
+FEW_KEYS, FEW_BYTES = 500, 16 * 2**20
+"""Less than this is saved within milliseconds."""
 
-def restart(steps: Sequence[Restart], supervisor: Supervisor, context: WaitContext) -> None:
-    """Restart or take over the servers of all `steps`.
+
+def restart(
+    steps: Sequence[Restart], servers: Mapping[Seat, ObservedServer], supervisor: Supervisor, context: WaitContext
+) -> None:
+    """Restart or take over the servers of all `steps`, which were planned on `servers`.
 
     Raises:
         ApplyError: ``restart-failed``: names the servers that did not start, and why. ``takeover-failed``.
@@ -26,15 +34,32 @@ def restart(steps: Sequence[Restart], supervisor: Supervisor, context: WaitConte
             hint = "remove the cause, then run the same command again: it continues with this server"
             raise ApplyError("takeover-failed", text, hint=hint)
     ours = [step.node for step in steps if not step.takes_over]
+    replicas = [seat for seat in ours if seat in servers and _saves_in_vain(servers[seat])]
+    _set_last_save(replicas, "nosave", context.transport)
     failed = supervisor.restart(ours) if ours else {}
     if not failed:
         return
+    _set_last_save([seat for seat in replicas if seat in failed], "default", context.transport)
     lines = "\n".join(f"- {seat}: {reason}" for seat, reason in failed.items())
     raise ApplyError(
         "restart-failed",
         f"{len(failed)} of {len(steps)} servers were not restarted; no other server was touched after that:\n{lines}",
         hint="fix what the server reports, then run the same command again: it continues with these servers",
     )
+
+
+def _saves_in_vain(server: ObservedServer) -> bool:
+    """Whether a replica would spend time on a last snapshot, although it loads its append-only file and copies again."""
+    is_large = server.load.keys >= FEW_KEYS or server.load.dataset >= FEW_BYTES
+    follows = server.load.replicas is None and server.primary_link_up
+    saves = bool(server.settings.get("save")) and server.settings.get(ON_EXIT) == "default"
+    return is_large and follows and saves and server.aof_enabled and not server.write_errors
+
+
+def _set_last_save(seats: Sequence[Seat], value: str, transport: Transport) -> None:
+    """The setting ends with the process. A server that refuses it only takes longer."""
+    if seats:
+        transport.ask(dict.fromkeys(seats, (config_set(ON_EXIT, value),)), timeout=TIMEOUT)
 
 
 def restart_error(

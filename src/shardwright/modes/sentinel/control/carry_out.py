@@ -94,7 +94,7 @@ class PhaseRunner:
         done = self.context.record.begin(phase)
         done.update(phase.steps)  # recorded before they are sent, so that an interrupted run reports them
         if restarts and self.context.supervisor is not None:
-            restart(restarts, self.context.supervisor, self.context)
+            restart(restarts, before.servers, self.context.supervisor, self.context)
         refused = self._send([step for step in phase.steps if not isinstance(step, Restart)], phase, before)
         done -= refused.keys()
         if refused and all(self._taken_at_start(step, why) for step, why in refused.items()):
