@@ -19,6 +19,7 @@ from shardwright.app.environment import Environment
 from shardwright.platforms.hosts.blueprint.build import blueprint
 from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
 from shardwright.platforms.survey_script import DiskVerb, disk_command
+from shardwright.rendering import render
 from shardwright.spec.load import loads
 
 GOLDEN = Path(__file__).parent / "guard" / "sentinel.sh"
@@ -39,10 +40,10 @@ def guard_on_hosts(mode: str, count: int) -> str:
     return next(file.content for file in found.files if file.path == found.guard)
 
 
-def guard_in_pods(mode: str) -> str:
+def guard_in_pods(mode: str, script: str = "guard.sh") -> str:
     text = SPEC.replace("kubernetes:\n", f"mode: {mode}\nkubernetes:\n  namespace: default\n")
     objects = (yaml.safe_load(manifest.text) for manifest in pods(text))
-    return next(one["data"]["guard.sh"] for one in objects if one["kind"] == "ConfigMap")
+    return next(one["data"][script] for one in objects if one["kind"] == "ConfigMap")
 
 
 def header_of(guard: str) -> str:
@@ -63,6 +64,13 @@ SCRIPTS = {
     "standalone": lambda: guard_on_hosts("standalone", 1),
     "cluster in pods": lambda: guard_in_pods("cluster"),
     "sentinel in pods": lambda: guard_in_pods("sentinel"),
+    "pod of a cluster": lambda: guard_in_pods("cluster", "pod.sh"),
+    "pod with a Sentinel": lambda: guard_in_pods("sentinel", "pod.sh"),
+    "pod of a single server": lambda: guard_in_pods("standalone", "pod.sh"),
+    "volume": lambda: render("kubernetes/volume.sh.j2", {}),
+    "module trial": lambda: render(
+        "sh/try_modules.sh.j2", {"server": "s", "lines": ["l"], "named": [("/m.so", ["m"])]}
+    ),
     "survey": lambda: disk_command(DiskVerb.LOOK, "/data", "valkey-server")[2],
 }
 

@@ -156,7 +156,7 @@ class TestSentinels:
             with pytest.raises(redis.ResponseError, match="Link with MASTER is down"):
                 at(port).get("k1")
 
-        assert "no other server has data" in made.script("service", "start", primary)
+        assert "no replica has newer data" in made.script("service", "start", primary)
         wait_for(lambda: all(at(port).info()["slave_priority"] == 100 for port in replicas), "both are released")
         assert self.copies(made) == [True] * 3
 

@@ -85,6 +85,7 @@ class LoopbackPods:
             "data_root": pod.home / "data",
             "run_root": pod.home / "run",
             "server": self.binary,
+            "sentinel_secret": pod.home / "sentinel.conf",
             "servers": " ".join(f"{one.address}:{one.port}" for one in self.all),
             "sentinels": " ".join(f"{one.address}:{one.port + 2}" for one in self.all),
         }

@@ -16,7 +16,7 @@ ask_server() {
     role='' link='' loading='' replid='' offset='' age='' own='' follows='' holder='' filled='' size='' alive='' gone='' words=''
     uptime='' member=''
     [ "$mode" = sentinel ] || set -- "$1" "$2" 'CLUSTER NODES'
-    talk "$@" 'INFO server' 'INFO replication' 'INFO persistence' 'INFO keyspace'
+    talk "$@" 'INFO server' 'INFO stats' 'INFO replication' 'INFO persistence' 'INFO keyspace'
     case $? in 0) heard=said ;; 1) heard=refused ;; *) heard=silent words=$(printf '%s\n' "$said" | tail -n 1) ;; esac
     [ "$heard" = said ] || return 1
     # It lists the node ports, which are for clients outside.

@@ -23,6 +23,8 @@ wait_because() { # MESSAGE: prints it once, and keeps it for `status` until the 
     tell_once "$1"
 }
 
+fact() { if "$@"; then echo yes; else echo no; fi; } # COMMAND...
+
 nap() { sleep "$1" 2>/dev/null || sleep 1; }
 
 ticks() { cut -d' ' -f22 /proc/self/stat; } # hundredths of a second since the boot, even where /proc shows only processes

@@ -1,11 +1,10 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# --- a server that starts without data -------------------------------------------------------------------------------------
+# --- a server that has not synced is held ----------------------------------------------------------------------------------
 
 # Whether the files that the server would load are gone. A held server writes empty ones, and its mark tells them from the files
 # of a server that clients have emptied.
 lacks_data() {
     ! lacks_aof || return 0
-    ! keeps_none || return 1
     if [ "$appendonly" != yes ]; then
         ! has_content "$rdb"
     elif [ -s "$manifest" ]; then
@@ -35,22 +34,27 @@ unelectable='cluster-replica-no-failover yes no'
 [ "$mode" = cluster ] || unelectable='replica-priority 0 100'
 serves_nobody='replica-serve-stale-data no yes'
 
-# Sets `hold`: the arguments that hold this server, if it needs them.
+# A replica with data may have missed any number of writes, so it is held, too, but serves clients. Its delay is as endless, and tells
+# its primary how new its files are: it is the time of their last write, counted from here so that it fits.
+delay_epoch=1000000000
+
+# Sets `hold`: the arguments that hold this server, if it needs them; and `hold_user`: a line for its copy of the configuration.
 choose_hold() {
-    hold='' held=''
-    if is_replica && lacks_data; then
-        hold_replica
-    else
-        rm -f "$unsynced"
-        # It may stand where a lost primary stood. Only a deploy, which sees all replicas, can release it.
-        is_member || held=$feeds_nobody
-    fi
+    if is_replica; then own_role=replica; elif is_member; then own_role=primary; else own_role=stranger; fi
+    if lacks_data; then has_files=no; else has_files=yes; fi
+    held='' hold_kind=$(hold_for "$own_role" "$has_files" "$(fact elects_unsynced)")
+    [ "$hold_kind" = empty ] || rm -f "$unsynced"
+    case $hold_kind in
+    stranger) held=$feeds_nobody ;; # only a deploy, which sees all replicas, can release it
+    empty) hold_empty ;;
+    unsynced) hold_unsynced ;;
+    esac
     hold=$(printf '%s\n' "$held" | awk 'NF { printf "--%s %s ", $1, $2 }')$hold
 }
 
-# The replica is released by a process that waits beside it. No login of cluster.yml need have the rights for that, so the process
-# gets a user of its own. Only the hash of its password is an argument.
-hold_replica() {
+elects_unsynced() { [ "$mode" = sentinel ] || [ "$(setting cluster-replica-validity-factor)" = 0 ]; }
+
+hold_empty() {
     { : >"$unsynced" && sync -d "$data"; } ||
         refuse data-dir-unwritable "$unsynced can't be written" "look at its file system, owner and mode"
     held=$feeds_nobody$newline$unelectable
@@ -60,25 +64,73 @@ hold_replica() {
     fi
     tell "this replica has no data: until it has copied its primary, it serves nobody and can't be elected"
     held=$held$newline$serves_nobody
-    password=$(head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n')
-    sum=$(printf %s "$password" | sha256sum)
-    hold="--user shardwright:guard on #${sum%% *} +echo +info +config|get +config|set +acl|deluser"
+    start_releaser
+}
+
+hold_unsynced() {
+    can_connect || return 0 # nothing would release it
+    empty=''
+    read_disk
+    delay=$((written - delay_epoch))
+    [ "$delay" -gt 100000000 ] && [ "$delay" -lt 2147483647 ] || delay=100000000
+    held="repl-diskless-sync-delay $delay 5$newline$unelectable"
+    start_releaser
+}
+
+# The replica is released by a process that waits beside it. No login of cluster.yml need have the rights for that, so the process
+# gets a user of its own. With Sentinels, the guard of the primary needs that user, too.
+start_releaser() {
+    if [ "$mode $hold_kind" = 'sentinel unsynced' ]; then
+        password=$(shared_password)
+        hold_user=$(releaser_rule "$password") # not an argument: others could test guesses of the passwords against it
+    else
+        password=$(head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n')
+        hold=--$(releaser_rule "$password")
+    fi
     (cd / && secret="shardwright:guard $password" && release </dev/null &)
 }
 
-# The mark stays until the append-only file has the copy, too.
+releaser_rule() { # PASSWORD
+    echo "user shardwright:guard on #$(printf %s "$1" | sha256sum | cut -c -64) +echo +info +config|get +config|set +acl|deluser"
+}
+
+# Only those who can read a server's configuration know it.
+shared_password() { grep -E '^(requirepass|masterauth|user) ' "$conf" | sha256sum | cut -c -64; }
+
+ask_saved_at() ( # ADDRESS:PORT of a held replica: prints when its files got their last write, by our clock; or -
+    secret="shardwright:guard $(shared_password)"
+    talk "${1%:*}" "${1##*:}" 'CONFIG GET repl-diskless-sync-delay' 'INFO server'
+    printf '%s\n' "$said" | awk -F: -v delay="$(value_of repl-diskless-sync-delay)" -v epoch="$delay_epoch" -v now="$(date +%s)" '
+        $1 == "server_time_usec" { ahead = int($2 / 1000000) - now }
+        END {
+            if (ahead >= -2 && ahead <= 2) ahead = 0 # NTP is more exact than this
+            if (delay + 0 > 100000000 && delay + 0 < 2147483647) printf "%.0f\n", delay + epoch - ahead; else print "-"
+        }'
+)
+
+prefer_held() ( # ADDRESS:PORT: makes it the first choice of the Sentinels
+    secret="shardwright:guard $(shared_password)"
+    talk "${1%:*}" "${1##*:}" 'CONFIG SET replica-priority 1'
+)
+
 release() {
     await_server is_due || return 0
+    preferred=''
+    ! says '^role:master' || preferred='replica-priority 1'
     names=$(printf '%s\n' "$held" | awk '{ printf " %s", $1 }')
     await_server talk "$address" "$asked" "CONFIG GET$names" || return 0
     values=$(printf '%s\n' "$held" | while read -r name value usual; do
-        configured=$(setting "$name")
-        [ "$(value_of "$name")" != "$value" ] || printf ' %s %s' "$name" "${configured:-$usual}"
+        configured=$(setting "$name") current=$(value_of "$name")
+        [ "$current" = "$value" ] || [ "$name $current" = "$preferred" ] || continue # a deploy has set it
+        printf ' %s %s' "$name" "${configured:-$usual}"
     done)
     [ -z "$values" ] || await_server talk "$address" "$asked" "CONFIG SET$values" || return 0
-    await_server has_saved || return 0
+    if [ "$mode" = sentinel ]; then refresh_sentinels "$sentinels" & fi
+    # The mark stays until the append-only file has the copy, too.
+    [ "$hold_kind" != empty ] || await_server has_saved || return 0
     rm -f "$unsynced"
     talk "$address" "$asked" 'ACL DELUSER shardwright:guard'
+    wait
 }
 
 await_server() { # COMMAND...: repeats it until it succeeds; fails once the server has ended
@@ -90,12 +142,15 @@ await_server() { # COMMAND...: repeats it until it succeeds; fails once the serv
     return 1
 }
 
-is_due() { # whether the server has its copy, or a deploy has begun to release it
+is_due() { # whether the server has synced, or was promoted with its data, or a deploy has begun to release it
     talk "$address" "$asked" 'INFO replication' 'INFO stats' 'CONFIG GET repl-diskless-sync-delay' || return 1
-    case $(value_of repl-diskless-sync-delay) in
-    '' | 2147483647) has_copied ;;
-    esac
+    delay=$(value_of repl-diskless-sync-delay)
+    [ -z "$delay" ] || [ "$delay" -ge 100000000 ] || return 0
+    has_copied || { [ "$hold_kind" = unsynced ] && is_promoted; }
 }
+
+# Until it has loaded its data and taken its role, a cluster's replica gives its role as master.
+is_promoted() { says '^role:master' && { [ "$mode" = sentinel ] || ! is_replica; }; }
 
 # Reads the answer to INFO. The link may have come and gone between two looks. Then a replica knows since when it is down, and
 # one that was promoted knows how far it had followed. An old snapshot has an offset, too, so the server must have received data.

@@ -38,8 +38,6 @@ has_stale_aof() {
     done
 }
 
-may_lack_writes() { [ -n "$empty" ] || has_stale_aof || keeps_none || skips_last_save || { [ -f "$running" ] && ! keeps_all; }; }
-
 # Sets what is on the disk: `written`, the time of the newest write in seconds since 1970 (0: no data); and from a snapshot
 # `disk_id` and `disk_offset`, its position in the replication stream, if the snapshot has them.
 read_disk() {
@@ -82,15 +80,4 @@ read_history() {
 complete_at() { # FILE: raises `complete` to its time
     changed=$(stat -c %Y "$1")
     [ "${changed:-0}" -le "$complete" ] || complete=$changed
-}
-
-# Whether the replica that has just answered has heard from a later life of this primary, whose last known life lost no write.
-# Then this disk is an older one, such as a snapshot of a VM.
-knows_later_life() {
-    [ "$offset" -gt 1 ] && [ "$age" -ge 0 ] && [ "$replid" != "$history" ] || return 1
-    if [ ! -s "$stopped" ]; then
-        [ ! -f "$running" ] || return 1 # the time of a crash is not known
-        complete_at "$data"             # the mark was removed at the end, or later
-    fi
-    [ $(($(date +%s) - age)) -gt $((complete + 2)) ]
 }

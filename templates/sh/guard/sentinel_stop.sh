@@ -4,7 +4,7 @@
 hand_over() { # PORT: never fails; it logs problems, and the stop continues
     can_connect || return 0
     port=$1 announced=$address patience=5
-    secret=$(login_of "$config_root/$1.login") # replicas may not pause writes, nor ask for a failover
+    secret=$(sentinel_login) # replicas may not pause writes, nor ask for a failover
     if ! keeps_replicas; then
         ! has '^-' || tell "stopping without a handover. The server says: $(printf '%s\n' "$said" | grep '^-' | head -n 1)"
         ! has '^role:master' || tell "no replica is connected: stopping without a handover"
@@ -30,7 +30,7 @@ all_told() { # the Sentinel that tells the others may be on this host, and stop 
 choose_sentinel() {
     count_votes "$port"
     sentinel=${leads##* }
-    [ $(($(echo "$leads" | wc -w) * 2)) -le "$count" ] || return 0
+    [ "$verdict" != confirmed ] || return 0
     tell "most Sentinels do not name this server as the primary: stopping without a handover;$naming"
     return 1
 }

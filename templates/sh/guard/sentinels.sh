@@ -1,30 +1,32 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# --- before a start: the Sentinels decide first ----------------------------------------------------------------------------
+# --- before a start with Sentinels: members and acts -----------------------------------------------------------------------
 
 is_replica() { grep -qsiE '^(replicaof|slaveof) ' "$data/started.conf"; }
 
 is_member() { :; } # a new server starts as a replica of nobody
 
+imports() { false; } # there are no slots
+
 ask_shard() { # PORT
-    older=''
+    find_members "$1"
     if is_replica; then
         [ -n "$empty" ] || keep_unless_covered "$1"
     elif [ ! -f "$data/started.conf" ]; then
         ask_as_new "$1"
     else
-        doubt=yes
-        if may_lack_writes; then await_replacement "$1"; else ask_once "$1"; fi
+        settle_role "$1" "$(read_own_copy "$(fact test -f "$running")")"
         [ -z "$doubt" ] || keep_aside "another server may have replaced this primary"
     fi
 }
 
 ask_as_new() { # PORT: it may be a primary that has lost its host or volume
-    [ "$platform" = pods ] || ! has_data || return 0
-    if [ "$platform" = hosts ] && ! { can_connect && count_votes "$1" && [ -n "$needed" ]; }; then
+    if has_data; then # from a backup or a takeover
+        [ "$platform" = hosts ] || settle_role "$1" "$(read_own_copy yes)"
+    elif [ "$platform" = pods ] || { can_connect && count_votes "$1" && [ -n "$leads" ]; }; then
+        settle_role "$1" none
+    else
         start_as_replica '' # a silent Sentinel may still name it
-        return 0
     fi
-    await_replacement "$1"
 }
 
 find_members() { # PORT: sets `shard` to a line for each other server, as in a cluster; its primary comes first
@@ -38,48 +40,88 @@ find_members() { # PORT: sets `shard` to a line for each other server, as in a c
     done)
 }
 
-# A primary that has lost no write waits for nobody, unless a replica shows that its disk is an `older` one.
-ask_once() { # PORT
-    [ ! -e "$allowed" ] && can_connect || return 0
-    read_history
-    find_members "$1"
-    doubt='' rival=''
-    while read -r where _; do
-        [ -n "$where" ] || continue
-        if ! ask_server "${where%:*}" "${where##*:}"; then
-            doubt=yes
-        elif [ "$follows" = no ]; then
-            doubt=yes rival=$where
-        elif knows_later_life; then
-            doubt=yes older=$where
-        fi
-    done <<EOF
-$shard
-EOF
-    if [ -n "$older" ]; then
-        await_replacement "$1"
-    elif [ -n "$rival" ]; then
-        count_votes "$1"
-        is_replaced
+look_around() { # PORT
+    count_votes "$1"
+    case $verdict,$own_copy in successor,* | unwatched,none) ;; *) ask_members ;; esac
+    # If all other servers follow this one, none has replaced it, whatever the silent Sentinels know.
+    [ "$verdict" != confirmed ] && [ "$verdict,$doubt$follow" != unsettled, ] || return 0
+    add_standing "$verdict" 'the Sentinels' "have no majority for a primary:${naming%;}"
+}
+
+judge_outsider() { # ADDRESS:PORT of a server that does not follow this one, after `ask_server`
+    if [ "$own_copy $filled" = 'none yes' ]; then
+        add_standing unsettled "$1" 'has data, and does not follow this server'
+    elif [ "$role" = master ] && says '^total_net_repl_input_bytes:[1-9]'; then
+        add_standing silent "$1" 'has been promoted, and the Sentinels do not name it yet'
+    else
+        add_standing older "$1" ''
     fi
 }
 
-# A primary that crashed, has lost its data (`empty`) or keeps nothing on disk, starts only after most Sentinels name another primary.
-# Its replicas may have newer data, which they would delete to copy the old primary. Sentinels that watch no primary are not waited for.
-await_replacement() { # PORT
-    once="'$0 allow $1' starts it once with the data on this disk and gives up what only its replicas have"
-    can_connect || refuse no-tcp-client "this host has no $client: the Sentinels can't be asked" "install it; or $once"
-    if [ -n "$empty" ]; then ending='has lost its data files'; else ending='did not end in order'; fi
-    [ -z "$older" ] || ending="has older data than $older"
-    [ ! -f "$data/started.conf" ] || tell "this server was the primary and $ending: the Sentinels replace it before it starts"
-    start=$(ticks) told='' limit=${SHARDWRIGHT_ASK_SECONDS:-300}
-    until replaced "$1"; do
-        [ $(($(ticks) - start)) -lt $((limit * 100)) ] || [ -n "$empty$older" ] ||
-            refuse primary-not-replaced "the Sentinels have not replaced this primary in $limit s:$naming" \
-                "deploy again: it starts what is down, and lets the newest copy lead; or $once"
-        nap 0.5
-    done
+follow_successor() {
+    tell "most Sentinels do not name this server as the primary: starting as a replica${follow:+ of $follow};$naming"
+    start_as_replica "$follow"
 }
+
+# The Sentinels elect a replica that has kept running. They need our word for one that has restarted, because it is held; and after
+# an election that has failed, because they pause for long. It always fails: the next look finds the successor.
+promote_best() { # elect|promote
+    waits="this server has older data than $best: the Sentinels replace it before it starts${waits:+; $waits}"
+    [ "$verdict" = confirmed ] && [ -z "$follow" ] || return 1
+    if [ "$best_heard_at" != - ]; then
+        [ "$waited" -lt 20 ] || force_failover
+    elif [ "$1" = promote ]; then
+        prefer_held "$best" && force_failover
+    fi
+    return 1
+}
+
+# Only a failover raises the epoch, so that Sentinels which return accept the new primary. Two at once could promote two replicas.
+force_failover() (
+    refresh_sentinels "$leads"
+    secret=$(sentinel_login)
+    for sentinel in $leads; do
+        failover_ended && has s_down || return 0
+    done
+    to_sentinel "SENTINEL FAILOVER $primary_name"
+)
+
+stop_waiting() { # SECONDS so far: succeeds if the server starts anyway
+    limit=${SHARDWRIGHT_ASK_SECONDS:-300}
+    case $own_copy in
+    none | whole) # it can't be right to let this disk lead, and it is safe as a replica
+        [ "$1" -ge 60 ] || return 1
+        tell "this server has not been replaced: starting as a replica${follow:+ of $follow};$naming"
+        start_as_replica "$follow"
+        ;;
+    *)
+        [ "$1" -ge "$limit" ] || return 1
+        refuse primary-not-replaced "the Sentinels have not replaced this primary in $limit s: $waits" \
+            "deploy again: it starts what is down, and lets the newest copy lead; or $way_out"
+        ;;
+    esac
+}
+
+sentinel_login() { # prints the arguments of AUTH. The login of replicas may not command a Sentinel.
+    if [ "$platform" = hosts ]; then
+        login_of "${conf%.conf}.login"
+    else
+        sed -n 's/^sentinel sentinel-user \(.*\)/\1 /p' "$sentinel_secret" | tr -d '\n'
+        sed -n 's/^sentinel sentinel-pass //p' "$sentinel_secret"
+    fi
+}
+
+refresh_sentinels() ( # SENTINELS: they read the priorities and offsets of replicas only every 10 s, so make them look now
+    secret=$(sentinel_login)
+    for sentinel in $1; do
+        {
+            to_sentinel 'SENTINEL DEBUG INFO-PERIOD 200'
+            nap 0.35
+            to_sentinel 'SENTINEL DEBUG INFO-PERIOD 10000'
+        } &
+    done
+    wait
+)
 
 # A replica that has no primary refuses syncs. The Sentinels or a deploy set its role later.
 start_as_replica() { # ADDRESS:PORT of its primary, or nothing
@@ -88,50 +130,10 @@ start_as_replica() { # ADDRESS:PORT of its primary, or nothing
         refuse data-dir-unwritable "$data/started.conf can't be written" "look at its file system, owner and mode"
 }
 
-replaced() { # PORT
-    if [ -e "$allowed" ] && [ -z "$empty" ]; then
-        tell "allowed by the operator: starting with the data on this disk"
-        return 0
-    fi
-    count_votes "$1"
-    ! is_replaced || return 0
-    if [ -n "$leads" ] && others_are_held "$1"; then
-        tell "no other server has data, so the Sentinels can't replace this primary: starting"
-        return 0
-    fi
-    if [ -z "$empty$older" ]; then
-        tell_once "waiting, at most $limit s:$naming"
-        return 1
-    fi
-    # Without the newest data it is safe as a replica, so it waits only to speed up a failover. Sentinels that watch nothing hold none.
-    if [ -e "$allowed" ] || [ $((others * 2)) -gt "$count" ] || [ $(($(ticks) - start)) -ge 6000 ]; then
-        tell "this server $ending, and has not been replaced: starting as a replica${follow:+ of $follow};$naming"
-        start_as_replica "$follow"
-        return 0
-    fi
-    tell_once "waiting, at most 60 s:$naming"
-    return 1
-}
-
-is_replaced() { # by the votes of `count_votes`; if so, sets its role
-    [ $((others * 2)) -gt "$count" ] && [ -z "$needed" ] || return 1
-    tell "most Sentinels do not name this server as the primary: starting${follow:+ as a replica of $follow};$naming"
-    [ -z "$follow$empty$older" ] || start_as_replica "$follow"
-}
-
-others_are_held() { # PORT: whether all other servers answer, and are replicas that have had no data since their start
-    for where in $servers; do
-        [ "$where" != "$address:$1" ] || continue
-        talk "${where%:*}" "${where##*:}" 'INFO replication' 'INFO persistence' 'INFO keyspace' || return 1
-        signs=$(printf '%s\n' "$said" | grep -cxE 'slave_priority:0|master_link_down_since_seconds:-1|loading:0')
-        [ "$signs" = 3 ] && ! printf '%s\n' "$said" | grep -q '^db[0-9]*:keys=' || return 1
-    done
-}
-
-count_votes() { # PORT: sets `leads` to the Sentinels that name this server, and `needed` if it may still be their primary
-    count=0 others=0 naming='' follow='' needed='' leads=''
+# Sets `verdict`; `leads`, the Sentinels that name this server; `follow`, another primary that one names; `naming`, all in words.
+count_votes() { # PORT
+    count=0 for_me=0 for_another=0 for_nobody=0 naming='' follow='' leads=''
     for where in $sentinels; do
-        # Not all of them know QUIT, but they close the connection after a malformed request.
         talk "${where%:*}" "${where##*:}" "SENTINEL GET-MASTER-ADDR-BY-NAME $primary_name" ${hang_up:+"$hang_up"}
         named=$(printf '%s\n' "$said" | awk -v raw="$hang_up" '
             !raw && /^(\+OK$|-ERR unknown command)/ && last == "" && (NR == 2 || before == "+OK") { print "nobody" }
@@ -142,12 +144,10 @@ count_votes() { # PORT: sets `leads` to the Sentinels that name this server, and
         count=$((count + 1)) naming="$naming $where names ${named:-nobody, as it does not answer};"
         case $named in
         '') ;;
-        "$address:$1") leads="$leads $where" ;;
-        nobody) others=$((others + 1)) ;;
-        *) others=$((others + 1)) follow=$named ;;
+        "$address:$1") for_me=$((for_me + 1)) leads="$leads $where" ;;
+        nobody) for_nobody=$((for_nobody + 1)) ;;
+        *) for_another=$((for_another + 1)) follow=$named ;;
         esac
     done
-    # Sentinels that watch nothing must not outvote one that names this server.
-    [ -z "$leads" ] || { [ -f "$data/started.conf" ] && [ -n "$follow" ]; } || needed=yes
-    [ "$platform" = hosts ] || [ -f "$data/started.conf" ] || [ "$others" = "$count" ] || [ -n "$follow" ] || needed=yes # the silent pod may have the data
+    verdict=$(sentinels_verdict "$count" "$for_me" "$for_another" "$for_nobody")
 }

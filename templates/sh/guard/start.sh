@@ -32,9 +32,10 @@ check() { # PORT
     write_started
 }
 
-read_limit() { # seconds to wait for other members
+# Sets the seconds after which a waiting guard refuses the start. Service managers try again, unless 5 starts fail within 300 s.
+read_limit() {
     timeout=$(setting cluster-node-timeout)
-    limit=${SHARDWRIGHT_ASK_SECONDS:-$((30 + 4 * ${timeout:-15000} / 1000))}
+    limit=${SHARDWRIGHT_ASK_SECONDS:-$((${timeout:-0} > 15000 ? 30 + 4 * ${timeout:-0} / 1000 : 90))}
 }
 
 ready() { # PORT
@@ -94,7 +95,7 @@ become() { # PORT
     paths "$1"
     printf '%s\n' "$$" >"$pidfile" || refuse run-dir-unwritable "$pidfile can't be written" "deploy again"
     choose_aof
-    hold=''
+    hold='' hold_user=''
     if [ "$mode" != standalone ]; then
         read_conf
         choose_hold
@@ -105,6 +106,7 @@ become() { # PORT
     rm -f "$allowed" "$stopped" "$waiting"
     write_started
     [ -z "$keeps" ] || copy_configuration "$keeps"
+    [ -z "$hold_user" ] || printf '%s\n' "$hold_user" >>"$conf" || unusable "$conf can't be written"
     set -- "$server" "$conf"
     # shellcheck disable=SC2086  # words without blanks
     set -- "$@" $hold

@@ -110,6 +110,7 @@ data:
     #!/bin/sh
     # What the kubelet runs in a pod: `start` as its command, `stop` before it ends, `live` and `ready` as probes.
     # What shardwright runs there: `reach`, `withdraw` and `link-age`.
+    # shellcheck disable=SC2034,SC3028  # some variables are for the guard; the container has HOSTNAME in its environment
     set -u
     umask 077
 
@@ -137,10 +138,10 @@ data:
     # `connect HOST PORT` sends stdin to the server, and prints the answer until the server closes the connection. It does not use
     # valkey-cli or redis-cli, because not every host has them.
     connect() {
-        [ "$1" != "${outside-}" ] || set -- "$inside" "$2"
+        [ "$1" != "${outside-}" ] || set -- "${inside-}" "$2"
         if command -v bash >/dev/null; then
-            # shellcheck disable=SC2016  # expanded by bash
-            timeout "$patience" bash -c 'exec 3<>"/dev/tcp/$0/$1" && cat >&3 && cat <&3' "$1" "$2"
+            # shellcheck disable=SC2016  # expanded by bash; `exec`, because `timeout` may kill only its own child
+            timeout "$patience" bash -c 'exec 3<>"/dev/tcp/$0/$1" && cat >&3 && exec cat <&3' "$1" "$2"
         elif command -v busybox >/dev/null; then
             timeout "$patience" busybox nc "$1" "$2"
             # Alpine's says that it was refused only with -vv, which would add lines to an answer. Debian's has no such option.

@@ -31,4 +31,7 @@ def test_the_limits_of_a_start_outlast_the_guard(tmp_path: Path, timeout: int) -
     (bound,) = re.findall(r"limit=.*SHARDWRIGHT_ASK_SECONDS.*", guard)
     asks = int(subprocess.check_output(["sh", "-c", f"timeout={timeout}; {bound}; echo $limit"]))
     (waits,) = re.findall(r"start_systemd (\d+)", batch_script(start, blueprint, "debian", "", lock_wait=0))
+    unit = next(file.content for file in blueprint.files if file.path.endswith("@.service"))
+    interval, burst = (int(re.search(rf"StartLimit{name}=(\d+)", unit)[1]) for name in ("IntervalSec", "Burst"))
+    assert asks * burst > interval, "systemd would give up on a guard that waits"
     assert asks < int(waits) < batch_timeout(start, blueprint, 0)

@@ -30,8 +30,8 @@ from shardwright.ports import Supervisor
 REASON = "you asked for it"
 _PASSING = ("nodes-silent", "sentinels-unsettled")
 """Refusals that end by themselves if an earlier run was killed during a restart or a failover."""
-_LENT = "replica-priority"
-"""A planned failover with Sentinels changes this setting, and sets it back."""
+_LENT = ("replica-priority", "repl-diskless-sync-delay")
+"""A planned failover with Sentinels, or the hold of a replica that has restarted, changes these for a moment."""
 
 
 def preview_restart(session: Session) -> None:
@@ -103,7 +103,7 @@ def _plan(session: Session, context: RunContext) -> _Planned:
 
 def _belongs_to_restart(step: Step) -> bool:
     if isinstance(step, Configure):
-        return step.setting == _LENT
+        return step.setting in _LENT
     return isinstance(step, Failover) or (isinstance(step, Restart) and not step.takes_over)
 
 

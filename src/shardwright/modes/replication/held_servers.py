@@ -1,7 +1,10 @@
-"""Recognises a server that the guard has started without data, and holds. Pure.
+"""Recognises a server that the guard holds, because it has no data or has not synced. Pure.
 
 A held server feeds no replica. If it is a replica itself, it also serves no client and can't be elected, and the guard
 releases it after its first full copy. Only a plan releases a held primary. `templates/sh/guard/hold.sh` has the settings.
+
+A replica that starts with data is only *unsynced*: it serves clients, but is not elected before it has reached its primary.
+The guard also releases it if it is promoted on purpose.
 """
 
 from __future__ import annotations
@@ -13,6 +16,8 @@ from shardwright.modes.replication.observed_server import ObservedServer
 
 COPY_DELAY = "repl-diskless-sync-delay"
 FOR_EVER = "2147483647"
+_ENDLESS = 100_000_000
+"""The least delay of an unsynced replica. The guard notes the age of its files in that number."""
 HOLD_SETTINGS = frozenset(
     {
         COPY_DELAY,
@@ -32,6 +37,17 @@ def is_held(server: ObservedServer) -> bool:
     return server.settings.get(COPY_DELAY) == FOR_EVER
 
 
+def is_unsynced(server: ObservedServer) -> bool:
+    """Whether the server has started as a replica with data, and has not been released."""
+    delay = server.settings.get(COPY_DELAY, "")
+    return delay.isdecimal() and _ENDLESS <= int(delay) < int(FOR_EVER)
+
+
+def without_hold(settings: Mapping[str, str]) -> dict[str, str]:
+    """The settings that no hold overrides."""
+    return {name: value for name, value in settings.items() if name not in HOLD_SETTINGS}
+
+
 def awaits_first_copy(server: ObservedServer) -> bool:
     """Whether the server is a held replica that has not copied its primary yet."""
     return is_held(server) and not server.primary_link_up
@@ -39,5 +55,7 @@ def awaits_first_copy(server: ObservedServer) -> bool:
 
 def still_held(servers: Mapping[Seat, ObservedServer]) -> str:
     """The first held server that is not waiting for a copy, as text; empty if there is none."""
-    held = (seat for seat, server in servers.items() if is_held(server) and server.primary_link_up)
-    return next((f"{seat} has not been released yet" for seat in held), "")
+    for seat, server in servers.items():
+        if server.primary_link_up and (is_held(server) or is_unsynced(server)):
+            return f"{seat} has not been released yet"
+    return ""

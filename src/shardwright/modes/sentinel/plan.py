@@ -31,7 +31,7 @@ from shardwright.model.plan import (
 from shardwright.model.saved_plan import digest
 from shardwright.model.seat import Seat
 from shardwright.model.sentinel_steps import Monitor, StopMonitoring
-from shardwright.modes.replication.held_servers import COPY_DELAY, awaits_first_copy, is_held
+from shardwright.modes.replication.held_servers import COPY_DELAY, awaits_first_copy, is_held, is_unsynced, without_hold
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
 from shardwright.modes.replication.recopy import recopy_hazards
 from shardwright.modes.replication.silence_remedies import refusal_hint, unreached
@@ -43,7 +43,7 @@ from shardwright.modes.sentinel.forget_lost import forget_phases
 from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import keeps_its_role, rolling_restart
 from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watched
-from shardwright.modes.sentinel.state import State, busy, outvoted
+from shardwright.modes.sentinel.state import State, awaits_release, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.settings.setting_hazards import setting_hazards
@@ -174,7 +174,7 @@ def _releases(topology: Topology, state: State, seats: Sequence[Seat]) -> Iterat
     """Let held servers feed replicas and be elected. The guard does that, too, but a plan does not rely on it."""
     wanted = {name: value for name, value in topology.settings if name in (COPY_DELAY, PRIORITY)}
     for seat in seats:
-        if is_held(state.servers[seat]):
+        if is_held(state.servers[seat]) or awaits_release(state.servers[seat]):
             yield from setting_steps(seat, state.servers[seat], wanted)
 
 
@@ -206,7 +206,9 @@ def _settings(topology: Topology, state: State, primary: Seat, rolled: Sequence[
     """Correct settings live. Skips the priority of the next primary while a failover needs it."""
     wanted = {**dict(topology.settings), **dict(topology.live)}
     asked = {seat: view for seat, view in state.staying.items() if seat not in topology.left_out}
-    differs = [step for seat, view in asked.items() for step in setting_steps(seat, view, wanted)]
+    differs: list[Configure] = []
+    for seat, view in asked.items():
+        differs += setting_steps(seat, view, without_hold(wanted) if is_unsynced(view) else wanted)
     failover = next((step for step in steps_of(rolled) if isinstance(step, Failover)), None)
     lent = {(failover.node, PRIORITY)} if failover is not None else set()
     earlier = {*_buffers(topology, state, primary), *_releases(topology, state, topology.nodes)}

@@ -12,6 +12,7 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
 from shardwright.model.wire import Silence
+from shardwright.modes.replication.held_servers import is_unsynced
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.server.load import ServerLoad
 
@@ -285,6 +286,19 @@ def outvoted(watch: Watch, state: State) -> bool:
     """Whether a Sentinel reports the primary as down although most reach it. Its password may be wrong."""
     reaching = sum(other.primary == watch.primary and not other.doubts for other in state.watches.values())
     return "s_down" in watch.doubts and 2 * reaching > len(state.sentinels)
+
+
+def awaits_release(server: ServerView) -> bool:
+    """Whether an unsynced replica has reached its primary or was promoted, so that its guard is about to release it."""
+    return is_unsynced(server) and (server.primary is None or server.primary_link_up)
+
+
+def unreleased(state: State) -> str:
+    """The first server that `awaits_release`, as text; empty if there is none."""
+    for seat, server in state.staying.items():
+        if awaits_release(server):
+            return f"{seat} has not been released yet"
+    return ""
 
 
 def unlinked(state: State) -> str:

@@ -11,7 +11,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.modes.replication.held_servers import HOLD_SETTINGS, is_held
+from shardwright.modes.replication.held_servers import is_held, is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.module_findings import module_findings
 from shardwright.modes.settings.wanted import Wanted
@@ -98,8 +98,13 @@ def _advised(wanted: Wanted, product: str, text: str) -> Iterator[Finding]:
 def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
     absent = missing_modules(wanted.modules, server.modules or ())
     settings = {**dict(wanted.settings), **dict(wanted.live)}
+    if is_unsynced(server):
+        settings = without_hold(settings)
+        message = f"{seat} has restarted as a replica, and is still held: it can't be elected"
+        hint = f"that ends when it has synced; if it does not: shardwright deploy {ENVIRONMENT}"
+        yield Finding("setting-differs", Severity.WARNING, str(seat), message, hint)
     if is_held(server):
-        settings = {name: value for name, value in settings.items() if name not in HOLD_SETTINGS}
+        settings = without_hold(settings)
         message = f"{seat} has started without data, so it is held: it feeds no replica, and can't be elected"
         hint = (
             f"shardwright deploy {ENVIRONMENT}  gives it its place and releases it; do not change its settings by hand"

@@ -13,6 +13,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.model.wording import count
+from shardwright.modes.replication.held_servers import is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.restart_needs import reasons_by_host
 from shardwright.modes.settings.wanted import Wanted
@@ -105,6 +106,8 @@ def server_differences(
 
 def _declared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFile | None) -> Iterator[Drift]:
     wanted = {**dict(topology.settings), **dict(topology.live)}
+    if is_unsynced(view):  # the guard restores these settings
+        wanted = without_hold(wanted)
     for name, value in differing_settings(wanted, view.settings, view.product, view.version).items():
         found = view.settings.get(name)
         if found is None:

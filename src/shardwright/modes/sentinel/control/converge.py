@@ -33,7 +33,16 @@ from shardwright.modes.sentinel.control.observe import observe, with_clients
 from shardwright.modes.sentinel.control.read_restart_needs import RestartNeeds, restart_needs
 from shardwright.modes.sentinel.observed_copies import observed_copies
 from shardwright.modes.sentinel.plan import plan
-from shardwright.modes.sentinel.state import State, busy, incomplete, loading, second_primary, unlinked, unsettled
+from shardwright.modes.sentinel.state import (
+    State,
+    busy,
+    incomplete,
+    loading,
+    second_primary,
+    unlinked,
+    unreleased,
+    unsettled,
+)
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.modes.settings.control.module_data import refuse_restart_without_modules
 from shardwright.modes.settings.restart_needs import refuse_upgrade_path
@@ -163,7 +172,10 @@ def await_settled(topology: Topology, context: RunContext, *, repairing: bool = 
         context,
         _loading_servers,
     )[0]
-    return await_attached(topology, state, context)
+    state = await_attached(topology, state, context)
+    if unreleased(state):
+        state = _wait("answers", lambda state: (unreleased(state), RELEASE_LIMIT), topology, context)[0]
+    return state
 
 
 def await_attached(topology: Topology, state: State, context: RunContext) -> State:

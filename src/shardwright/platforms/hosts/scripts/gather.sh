@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # other_users.sh, reason.sh, selinux.sh and program.sh stand before it
+# shellcheck shell=sh disable=SC2153,SC2154 # other_users.sh, reason.sh, selinux.sh and program.sh stand before it
 # Inspects a host and changes nothing. Runs in dash and busybox. Prints one fact per line, with tabs between the fields.
 #
 # Run as: sh -c "$SELF" gather main. SELF is this text; the SW_* variables say what to inspect (lists: one item per line).

@@ -1,0 +1,148 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# --- before a primary starts: gather the facts, decide, act ----------------------------------------------------------------
+
+# The file of each mode has `find_members`, `imports`, `look_around`, `judge_outsider`, and the acts: `follow_successor`,
+# `promote_best` and `stop_waiting`.
+
+settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt` if another member may have replaced it.
+    own_copy=$2 doubt=yes
+    way_out="'$0 allow $1' starts it once with the data on this disk, and gives up what only the others have"
+    case $own_copy in
+    whole | synced) can_connect || return 0 ;;
+    none) tell "this server has lost its data files: asking its replicas for newer data before it starts" ;;
+    *) tell "this primary may lack its last writes: asking its replicas for newer data before it starts" ;;
+    esac
+    can_connect || [ -e "$allowed" ] ||
+        refuse no-tcp-client "this host has no $client: the shard can't be asked for newer data" "install it; or $way_out"
+    read_own_position
+    start=$(ticks) told=''
+    while :; do
+        waited=$((($(ticks) - start) / 100))
+        standings='' waits='' best='' heir='' passed_over='' doubt=''
+        look_around "$1"
+        # shellcheck disable=SC2086  # a word for each member
+        action=$(decide "$own_copy" "$(fact test -e "$allowed")" "$waited" $standings)
+        case $action in
+        lead) tell_lead && return 0 ;;
+        follow) doubt=yes && follow_successor && return 0 ;;
+        elect | promote) promote_best "$action" && return 0 ;;
+        esac
+        wait_because "waiting before it starts: $waits"
+        stop_waiting "$waited" && return 0
+        nap 0.2
+    done
+}
+
+tell_lead() {
+    if [ -e "$allowed" ]; then
+        tell "allowed by the operator: starting with the data on this disk"
+    elif [ "$own_copy" != whole ] && [ "$own_copy" != synced ]; then
+        tell "no replica has newer data than this disk: starting$passed_over"
+    fi
+    return 0
+}
+
+read_own_copy() { # CRASHED: prints the word of `own_copy` for this disk
+    if keeps_all; then
+        persistence=always
+    elif [ "$appendonly" = yes ]; then
+        persistence=aof
+    elif keeps_none && ! lacks_aof; then
+        persistence=off
+    elif skips_last_save; then
+        persistence=nosave
+    else
+        persistence=snapshots
+    fi
+    files=current
+    ! has_stale_aof || files=stale
+    [ -z "$empty" ] || files=lost
+    own_copy "$persistence" "$files" "$1" "$(fact imports)"
+}
+
+read_own_position() { # like `read_disk`; but a whole disk has all writes until the end of its server
+    read_history
+    [ "$own_copy" = whole ] || return 0
+    [ -s "$stopped" ] || complete_at "$data" # the mark that it runs was removed at the end, or later
+    written=$complete disk_id=$history
+}
+
+add_standing() { # STANDING WHO WHY: adds it to `standings`, and to the texts for the log
+    standings="$standings $1"
+    if must_wait "$own_copy" "$1" "$waited"; then waits="${waits:+$waits; }$2 $3"; fi
+    case $1 in electable) passed_over="$passed_over; older: $2" ;; *) passed_over="$passed_over; $1: $2" ;; esac
+}
+
+# Asks each line of `shard` once. Sets `best` to the newest of the replicas that are newer than the disk.
+ask_members() {
+    while read -r member_at flags pong; do
+        [ -n "$member_at" ] || continue
+        failed_at=-
+        case ,$flags, in *,fail,*) failed_at=$((pong / 1000)) ;; esac
+        ask_server "${member_at%:*}" "${member_at##*:}"
+        # A node that nodes.conf lists as a primary without slots is only perhaps a replica.
+        case $role,$follows,$flags, in slave,yes,* | *,*,master,*) ;; *) doubt=yes ;; esac
+        case $heard,$flags, in
+        said,*) judge_answer "$member_at" "$failed_at" ;;
+        *,master,*) ;;
+        *) judge_silence "$member_at" "$failed_at" ;;
+        esac
+    done <<EOF
+$shard
+EOF
+    [ -z "$best" ] || doubt=yes
+}
+
+was_left_behind() { # TIME of the last sign of a replica: whether this disk has got writes since
+    [ "$1" != - ] && [ "$own_copy" != none ] && [ "$own_copy" != whole ] && [ "$1" -lt "$written" ]
+}
+
+judge_silence() { # ADDRESS:PORT FAILED-AT
+    # It takes a node timeout to mark a replica as failed. By then, an append-only file has all that the replica had.
+    if was_left_behind "$2" || { [ "$own_copy" = recent ] && [ "$2" != - ]; }; then
+        add_standing older "$1" ''
+    elif [ "$heard" = refused ]; then
+        add_standing stopped "$1" 'does not answer: nobody listens'
+    else
+        add_standing silent "$1" "does not answer${words:+: $words}"
+    fi
+}
+
+judge_answer() { # ADDRESS:PORT FAILED-AT, after `ask_server`
+    if [ "$holder" != - ] && [ "$holder" != "$me" ]; then
+        heir=$holder
+        add_standing successor "$1" ''
+    elif [ "$loading" = 1 ]; then
+        add_standing loading "$1" 'is loading its data'
+    elif [ "$role $follows" != 'slave yes' ]; then
+        judge_outsider "$1"
+    elif [ "$written" -gt $(($(date +%s) + 1)) ] && [ "$replid" != "$disk_id" ] && [ "$age" -ge 0 ]; then
+        add_standing silent "$1" "can't be compared with this disk: its last write lies in the future by this host's clock"
+    else
+        judge_replica "$1" "$2"
+    fi
+}
+
+judge_replica() { # ADDRESS:PORT FAILED-AT, after `ask_server`. An offset below 2 means that it has no place in a history.
+    heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$2
+    if [ "$age" -ge 0 ] && [ "$offset" -gt 1 ]; then
+        heard_at=$(($(date +%s) - age)) contact_lead=$(($(date +%s) - age - written))
+    elif [ "$mode" = sentinel ]; then
+        saved_at=$(ask_saved_at "$1")
+        last_sign=$saved_at
+    fi
+    if [ "$replid" = "$disk_id" ]; then
+        offset_lead=$((offset - disk_offset))
+    elif [ "$own_copy" = partial ] && [ -n "$disk_id" ] && [ "$saved_at" != - ] && [ "$saved_at" -gt "$written" ]; then
+        offset_lead=$((offset - disk_offset)) # offsets go on counting after a failover or a restart
+    fi
+    if ! is_newer "$own_copy" "$filled" "$offset_lead" "$contact_lead" "$(fact was_left_behind "$last_sign")"; then
+        if [ "$heard_at" = - ]; then add_standing older "$1" ''; else add_standing electable "$1" ''; fi
+        return 0
+    fi
+    add_standing newer "$1" ''
+    rank=$(rank_of "$2" "$heard_at" "$saved_at")
+    [ -z "$best" ] || is_ahead "$replid" "$offset" "$rank" "$best_id" "$best_offset" "$best_rank" || return 0
+    best=$1 best_id=$replid best_offset=$offset best_rank=$rank best_heard_at=$heard_at
+    best_size=$size best_alive=$alive best_gone=$gone
+}
