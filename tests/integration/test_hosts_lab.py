@@ -462,7 +462,7 @@ def test_damaged_data_is_named_with_the_servers_words_and_left_alone(three: Depl
     before = host.exec(f"cd {data} && sha256sum appendonlydir/* nodes.conf").stdout
     result = three.run()
     explained(result, 5, "data-damaged", "h2 (", f"its data in {data}: appendonly.aof.", ".base.rdb (Short read")
-    assert "restore a backup" in result.err
+    assert "--into lost-shards" in result.err
     assert "--fix" not in result.err
     wait_for(lambda: host.exec(f"systemctl is-failed {unit}", check=False).returncode == 0)
     seen = three.run("verify")

@@ -43,15 +43,11 @@ QUICK = "settings: {cluster-node-timeout: 3000}"
 SNAPSHOTS = "persistence: {aof: false}"
 
 
-class Cluster:
-    """A cluster with the keys `OLD`."""
+class Keys:
+    """The keys of a cluster that runs."""
 
-    def __init__(self, made: Local, more: str = "", replicas: int = 1) -> None:
-        self.made, self.aof = made, SNAPSHOTS not in more
-        made.ports = [made.ports[0] + number for number in range(3 + 3 * replicas)]
-        made.write(made.spec(f"{QUICK}\n{more}").replace("replicas: 1", f"replicas: {replicas}"))
-        assert (done := made.shardwright("deploy", ".")).proved, done
-        self.write(OLD)
+    def __init__(self, made: Local, *, aof: bool = False) -> None:
+        self.made, self.aof = made, aof
 
     def client(self, port: int = 0) -> redis.RedisCluster:
         return redis.RedisCluster("127.0.0.1", port or self.made.ports[0], password=CANARY, decode_responses=True)
@@ -81,6 +77,17 @@ class Cluster:
         assert (done := self.run(verb)).proved, done
         assert self.values() == NEW
         assert verb != "deploy" or self.made.run().changed_nothing
+
+
+class Cluster(Keys):
+    """A cluster with the keys `OLD`."""
+
+    def __init__(self, made: Local, more: str = "", replicas: int = 1) -> None:
+        super().__init__(made, aof=SNAPSHOTS not in more)
+        made.ports = [made.ports[0] + number for number in range(3 + 3 * replicas)]
+        made.write(made.spec(f"{QUICK}\n{more}").replace("replicas: 1", f"replicas: {replicas}"))
+        assert (done := made.shardwright("deploy", ".")).proved, done
+        self.write(OLD)
 
 
 def outage(made: Local | Deployment, kind: str) -> None:
@@ -269,7 +276,7 @@ class TestCluster:
         ):
             wait_for(lambda: answers(port))
             redis.Redis("127.0.0.1", port).shutdown(save=True)
-        imported = cluster.run("import --from kept/dump.rdb --allow overwrites-keys")
+        imported = cluster.type(on_page("Older copy in use", "import"))
         assert imported.code == 0, imported
         assert cluster.values() == NEW
 

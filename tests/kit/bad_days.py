@@ -83,6 +83,7 @@ class BadDay:
         self.members = [Server(number, *fate) for number, fate in enumerate(fates)]
         self.primary, self.sharded, self.majority, self.aof = self.members[0], sharded, majority, aof
         self.epoch, self.effects_left, self.effects = 1, -1, 0
+        self.allowed: set[Seat] = set()
         if self.serves:  # with nobody there, running replicas have copied it
             for member in self.members[1:]:
                 if member.up:
@@ -218,19 +219,31 @@ class BadDay:
             member.version, member.disk = 0, "files gone"
             self._effect()
 
+    def mark_disks(self, seats, _mark) -> None:
+        self.allowed |= {*seats}
+        self._effect()
+
+    def start_installed(self, seats) -> None:
+        self.boot(seats)
+
+    def ask(self, questions, timeout):
+        return {one.seat: self._answer(one) for one in self.members if one.seat in questions}
+
     def prepare(self, before_start=tuple) -> None:
         before_start()
         self.boot()
         if not all(one.up for one in self.members):
             raise ApplyError("data-damaged", "a server can't read its data")
 
-    def boot(self) -> None:
-        """Start all servers that can start, as their guards would."""
+    def boot(self, seats=None) -> None:
+        """Start these servers, or all that can start, as their guards would."""
         self.majority = True
         primary, *replicas = sorted(self.members, key=lambda one: one is not self.primary)
         for member in (primary, *replicas) if primary.version else (*replicas, primary):
-            if member.state in ("stopped", "crashed") and member.disk != "damaged":
-                heir = self._heir() if member is primary else None
+            is_wanted = seats is None or member.seat in seats
+            if is_wanted and member.state in ("stopped", "crashed") and member.disk != "damaged":
+                heir = self._heir() if member is primary and member.seat not in self.allowed else None
+                self.allowed.discard(member.seat)
                 member.state, member.rebooted, member.started_with = "up", True, member.version
                 if heir is not None:
                     self._promote(heir)

@@ -12,12 +12,14 @@ from unittest.mock import patch
 import pytest
 from tests.kit.bad_days import BadDay, Killed, days
 
+from shardwright.adapters.clock import RealClock
 from shardwright.app import deploy, recovery
 from shardwright.app.power import start
 from shardwright.app.request import Request
 from shardwright.errors import ShardwrightError
 from shardwright.model.run import Command
 from shardwright.modes.applied_phases import PhaseRecord
+from shardwright.modes.replication.key_watch import KeyWatch
 from shardwright.modes.replication.recovery import recover
 from shardwright.spec.model import Mode
 
@@ -81,7 +83,7 @@ def session_of(day: BadDay, command: Command, **options):
 
     @contextmanager
     def context():
-        yield SimpleNamespace(allowed=(), transport=None)
+        yield SimpleNamespace(allowed=(), transport=day, clock=RealClock(), progress=id)
 
     power = SimpleNamespace(
         start_order=lambda _: [("start", [member.seat for member in day.members])],
@@ -102,7 +104,7 @@ def session_of(day: BadDay, command: Command, **options):
         site=site,
         mode=day,
         context=context,
-        keys=SimpleNamespace(allow=list, outdated=list),
+        keys=KeyWatch(),
         steps=PhaseRecord(),
         progress=id,
         found=(),
@@ -126,10 +128,12 @@ STAGES = {Command.DEPLOY: deploy_without_files, Command.APPLY: deploy.apply, Com
 
 @pytest.fixture(autouse=True)
 def without_connections():
-    unused = dict.fromkeys(("await_loaded", "release_writes", "unfinished_findings", "prove"), lambda *_: ())
+    unused = dict.fromkeys(("await_loaded", "release_writes", "unfinished_findings", "prove"), lambda *_, **__: ())
+    no_backups = SimpleNamespace(**dict.fromkeys(("for_stale", "for_lost", "for_all_damaged"), lambda *_: ""))
     with (
         patch.multiple(start, **unused),
-        patch.multiple(deploy, importing_when_idle=nullcontext, prove=lambda *_, **__: None),
+        patch.multiple(deploy, importing_when_idle=nullcontext, prove=unused["prove"], save_moved_data=unused["prove"]),
+        patch.object(recovery, "hints_of", lambda _: no_backups),
     ):
         yield
 
@@ -212,7 +216,7 @@ def test_with_consent_a_running_replica_replaces_a_silent_primary_and_without_no
         day = BadDay(fates, **setting)
         refusal = attempt(day, Command.DEPLOY)
         assert day.primary is day.members[0], fates
-        if "allow=" in refusal.hint:
+        if "to promote" in refusal.hint:
             attempt(day, Command.DEPLOY, **options_in(refusal.hint))
             assert (day.serves, day.primary.version) == (True, day.newest(with_silent=False)), fates
             promoted += 1

@@ -13,6 +13,7 @@ from functools import partial
 from shardwright.app import recovery
 from shardwright.app.idle_imports import importing_when_idle
 from shardwright.app.proof import prove
+from shardwright.app.saved_data import save_moved_data
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import asks_for
@@ -205,7 +206,8 @@ class Deploy:
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
-        prove(self.session, result, restored=self.restores)
+        save_moved_data(self.session, context, result)
+        prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
 
     def _converge_once(self) -> None:
         self.session.find_servers()

@@ -22,14 +22,14 @@ from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, listed
 
 
-def with_missing_keys(session: Session, report: Report, *, restored: bool = False) -> Report:
+def with_missing_keys(session: Session, report: Report, *, restored: bool = False, surveyed: bool = False) -> Report:
     """Return the report with warnings about collapsed shards, and with the restore in each hint about lost keys.
 
-    A deploy also renews the record. That is no change of the deployment. For `restored`, see `proof.prove`.
+    A deploy also renews the record. That is no change of the deployment. For the flags, see `proof.prove`.
     """
     now, counts = int(time.time()), _counts(report)
     records = _records(session)
-    record = max(filter(None, records), key=lambda record: record.written, default=None)
+    record = _newest(records)
     if restored:  # the user has chosen what the shards hold
         expected: Sequence[KeyCount] = ()
     else:
@@ -41,9 +41,20 @@ def with_missing_keys(session: Session, report: Report, *, restored: bool = Fals
     findings += _warnings(session, report, unreported, counts)
     if session.request.command is Command.DEPLOY and keys_left(ALL_SLOTS, counts) is not None:
         renewed = new_record(now, session.keys.counts(), collapses((*collapsed, *losses), counts))
-        if not all(one is not None and one.stands_for(renewed) for one in records):
+        # Pods are surveyed as long as one of them is newer than the record.
+        is_due = surveyed and session.environment.spec.kubernetes is not None
+        if is_due or not all(one is not None and one.stands_for(renewed) for one in records):
             findings += _write(session, renewed)
     return replace(report, findings=tuple(findings))
+
+
+def newest_record(session: Session) -> KeyRecord | None:
+    """The record of the last deploy; None if no place that this run has looked at has one."""
+    return _newest(_records(session))
+
+
+def _newest(records: Sequence[KeyRecord | None]) -> KeyRecord | None:
+    return max(filter(None, records), key=lambda record: record.written, default=None)
 
 
 def _counts(report: Report) -> list[KeyCount]:

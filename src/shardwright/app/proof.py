@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from shardwright.app.files_aside import report_files_aside
 from shardwright.app.missing_keys import with_missing_keys
 from shardwright.app.session import Session
 from shardwright.model.report import Finding, Report, Severity
@@ -25,16 +26,19 @@ class _Proof:
     identities: Mapping[Seat, str]
 
 
-def prove(session: Session, result: RunResult, *, restored: bool = False) -> None:
+def prove(session: Session, result: RunResult, *, restored: bool = False, surveyed: bool = False) -> None:
     """Keep the result of a verification as the session's proof, once the way of clients to the servers is checked, too.
 
     `restored`: whether the run has filled shards from a backup, so that earlier numbers of keys no longer count.
+    `surveyed`: whether it had a reason to compare the copies, so that servers may keep files aside.
     """
     findings = (*result.report.findings, *session.platform.client_findings(result.report, wait=True))
     if session.installed is not None:
         findings += session.installed.outside_findings(replace(result.report, findings=findings))
+    if surveyed and session.installed is not None:
+        findings += report_files_aside(session, marks=True)
     findings += tuple(_new_ca(session, result.report))
-    report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored)
+    report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)
     session.proof = _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
 
 

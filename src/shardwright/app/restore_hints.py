@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -65,6 +66,22 @@ class RestoreHints:
         allow = ",".join(sorted({HazardKind.LOSES_SHARD, *consents, *self.allowed}))
         command = f"shardwright restore {ENVIRONMENT} --from {source} --into lost-shards --allow={allow}"
         return f"{_offer(backup, slots)}:  {command}"
+
+    def for_all_damaged(self) -> str:
+        """How to rebuild a deployment in which no server can load its files."""
+        backup = self.backup(ALL_SLOTS)
+        source = backup.source if backup else "DIRECTORY"
+        command = f"shardwright restore {ENVIRONMENT} --from {source} --into new --allow={HazardKind.LOSES_SHARD}"
+        return f"{_offer(backup, ALL_SLOTS)}:  {command}"
+
+    def for_stale(self, slots: SlotSet, written: float) -> str:
+        """The end of a hint that lets a copy with the writes until this time lead; empty unless a backup is newer."""
+        backup = self.backup(slots)
+        if backup is None or datetime.fromisoformat(backup.made).timestamp() <= written:
+            return ""
+        restore = f"shardwright restore {ENVIRONMENT} --from {backup.source}"
+        commands = [f"{restore} --shard {shard} --allow={HazardKind.OVERWRITES_KEYS}" for shard in backup.shards]
+        return f"  The backup of {backup.made} is newer. To get its keys afterwards:  {'  and  '.join(commands)}"
 
     def add_to(self, error: ShardwrightError) -> None:
         """If `error` asks for the consent to lose a shard, let its hint name the restore first."""

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from shardwright.modes.mode import RunResult
     from shardwright.modes.replication.recovery import Recovery
     from shardwright.platforms.hosts.control.seed_files import SeedFiles
+    from shardwright.platforms.survey_script import DiskVerb
 
 
 class Site(Protocol):
@@ -46,8 +47,17 @@ class Site(Protocol):
         It works even if `inspect` has failed, and raises nothing: a disk that can't be read says why.
         """
 
-    def set_aside(self, seats: Collection[Seat]) -> None:
-        """Stop these servers, and move their data files aside. `prepare` or a start then starts them without data."""
+    def set_aside(self, seats: Collection[Seat], *, with_identity: bool = False) -> None:
+        """Stop these servers, and move their data files aside. `prepare` or a start then starts them without data.
+
+        `with_identity`: they start as new nodes.
+        """
+
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb) -> None:
+        """Leave a mark for the guards of these servers. It works even if `inspect` has failed."""
+
+    def start_installed(self, seats: Collection[Seat]) -> None:
+        """After a failed `inspect`: start these servers, and all Sentinels and sidecars, as a boot would."""
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """Install the engine, write the configuration, and start the servers. Call `inspect` first.

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from shardwright.app.missing_keys import with_missing_keys
 from shardwright.app.session import Session
 from shardwright.app.unfinished_restore import closed, keeps_clients_out, locked_out, unfinished_findings
 from shardwright.errors import ObservationError
-from shardwright.model.report import Report
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.report import Finding, Report, Severity
 from shardwright.report.causes import causes_first
 
 _OF_A_RESTORE = ("restore-unfinished", "user-unlike", "users-differ", "replication-password", "replication-login")
@@ -39,9 +41,27 @@ def _look(session: Session) -> Report:
     if not all(shard.primary is not None and shard.primary.role == "primary" for shard in report.shards):
         from shardwright.app.recovery import copy_findings, survey  # only a shard without a primary needs it
 
-        report = replace(report, findings=(*report.findings, *copy_findings(survey(session, disks=False))))
+        copies = copy_findings(survey(session, disks=False))
+        report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))
     clients = session.platform.client_findings(report, wait=False)
     return session.told(with_missing_keys(session, replace(report, findings=(*report.findings, *clients))))
+
+
+def _waiting_guards(session: Session) -> Iterator[Finding]:
+    """Why guards keep their servers down. It logs in only on hosts that are up: they refuse the server's port."""
+    from shardwright.app.files_aside import look_at_disks  # only a shard without a primary needs them
+    from shardwright.modes.replication.control.survey import stopped_servers
+
+    with session.context() as context:
+        stopped = stopped_servers(session.environment.servers.nodes, context.transport, timeout=1.0)
+    if not stopped:
+        return
+    hosts = {seat.host for seat, silence in stopped.items() if silence.reason in ("refused", "closed")}
+    for seat, disk in look_at_disks(session, hosts).items():
+        if seat not in stopped or not disk.waiting:
+            continue
+        hint = f"bring back what it waits for. If you can't:  shardwright deploy {ENVIRONMENT}  says how to do without"
+        yield Finding("shard-silent", Severity.ERROR, seat.name, f"the guard keeps {seat} down: {disk.waiting}", hint)
 
 
 def _any_answers(report: Report) -> bool:

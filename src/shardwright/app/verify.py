@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from shardwright.app.files_aside import may_keep_files, report_files_aside
 from shardwright.app.proof import prove
 from shardwright.app.session import Session
 from shardwright.app.unfinished_restore import unfinished_findings
@@ -21,6 +22,8 @@ def verify(session: Session) -> None:
 
         session.found += recovery_findings(owner_of(session.environment, session.platform), spec.backup)
     session.find_servers()
+    if may_keep_files(session):
+        session.found += report_files_aside(session, marks=False)
     with session.context() as context:
         findings = (*session.findings(), *unfinished_findings(session, context.transport))
         findings += tuple(unmanaged_findings(session, context.transport))

@@ -55,7 +55,7 @@ class LoadFunctions:
 
 @dataclass(frozen=True, slots=True)
 class SaveSnapshot:
-    """Make a primary save the restored data to its disk."""
+    """Make a server save restored or moved data to its disk."""
 
     node: Seat
 

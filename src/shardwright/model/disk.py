@@ -42,10 +42,32 @@ class Position:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """The last start of a server, if it started as a primary: when, and with which data. None: it had no data files."""
+    """The last start of a server.
+
+    Attributes:
+        time: when it started.
+        position: the data that it started with; None if it had no data files.
+        allowed: whether an operator or a run has told it to start with this data.
+    """
 
     time: float
     position: Position | None
+    allowed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class FailedReplica:
+    """A replica that a node of a cluster had marked as failed when that node crashed, while the replica's primary was well.
+
+    Attributes:
+        node: the replica's ID.
+        seen: when it last answered.
+        noted: when the node started again. It crashed between these two times.
+    """
+
+    node: str
+    seen: float
+    noted: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +87,10 @@ class Disk:
         nodes: in a cluster, the text of its `nodes.conf`.
         start: see `Start`; None if the server started as a replica, or the guard has not noted it.
         aside: the data files that the server keeps aside, by their directory.
+        reported: those of these directories that a run has reported.
+        replica_start: like `start`, if the server started as a replica.
+        waiting: why its guard waits, or has refused the start; empty if it does neither.
+        failed_replicas: see `FailedReplica`.
     """
 
     unknown: str = ""
@@ -79,6 +105,10 @@ class Disk:
     nodes: str = ""
     start: Start | None = None
     aside: Mapping[str, Position] = field(default_factory=dict)
+    reported: frozenset[str] = frozenset()
+    replica_start: Start | None = None
+    waiting: str = ""
+    failed_replicas: tuple[FailedReplica, ...] = ()
 
 
 NOT_LOOKED_AT = Disk(unknown="its disk was not looked at")

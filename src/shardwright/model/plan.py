@@ -179,6 +179,16 @@ class SetAside:
 
 
 @dataclass(frozen=True, slots=True)
+class Lead:
+    """Tell the guard of the stopped primary `node` to start it with its own files, without waiting for other members."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"let {self.node} start as the primary with its own files"
+
+
+@dataclass(frozen=True, slots=True)
 class Forget:
     """Make `node` forget the node with this ID. With `may_return`, a server may still have that ID."""
 
@@ -277,6 +287,7 @@ Step = (
     | StopMonitoring
     | Promote
     | SetAside
+    | Lead
     | Detach
 )
 

@@ -16,6 +16,9 @@ class DiskVerb(StrEnum):
     LOOK = "look"
     CHECK = "check"
     ASIDE = "aside"
+    FORSAKE = "forsake"
+    LEAD = "lead"
+    REPORTED = "reported"
 
 
 def disk_command(verb: DiskVerb, data: str, server: str) -> tuple[str, ...]:

@@ -8,7 +8,7 @@ from shardwright.model.report import Finding, Severity
 
 CAUSES = (
     *("tls-expired", "tls-not-yet-valid", "tls-wrong-ca", "tls-name-mismatch", "tls-usage", "tls-settings"),
-    *("loses-shard", "node-silent", "majority-lost"),
+    *("loses-shard", "shard-silent", "node-silent", "majority-lost"),
     *("duplicate-node-id", "unknown-member", "not-alone"),
     *("persistence-failing", "memory-full", "clients-full"),
     *("user-unlike", "replication-password", "replication-login"),

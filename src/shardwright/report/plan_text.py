@@ -173,5 +173,6 @@ def _kind(step: Step) -> str:
         "StopMonitoring": "stop watching",
         "Promote": "make the primary",
         "SetAside": "move the files aside",
+        "Lead": "start as the primary",
         "Detach": "detach",
     }[KINDS[type(step)]]

@@ -39,5 +39,6 @@ KINDS: Mapping[type[plan.Step], str] = {
     sentinel_steps.StopMonitoring: "StopMonitoring",
     plan.Promote: "Promote",
     plan.SetAside: "SetAside",
+    plan.Lead: "Lead",
     sentinel_steps.Detach: "Detach",
 }

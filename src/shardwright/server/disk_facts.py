@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from shardwright.model.disk import Disk, Position, Start
+from shardwright.model.disk import Disk, FailedReplica, Position, Start
 from shardwright.server.replies import printable
 
 _END_OF_SNAPSHOT = "255"
@@ -47,7 +47,9 @@ def parse_disk(lines: Iterable[str], data: str, *, sent: float, received: float)
         return None
     clock = _clock(sections["clock"], sent, received)
     facts = _without_truncation(_facts(sections["now"]), _facts(sections["start"]))
-    kept = {name: _position(_facts(rows), clock) for name, rows in _by_first_word(sections["aside"]).items()}
+    sets = _by_first_word(sections["aside"])
+    aside = {f"{data}/aside/{printable(name, 40)}": _facts(rows) for name, rows in sets.items()}
+    start, was_replica = _start(sections, clock), "replica" in sections["start"]
     return Disk(
         position=_position(facts, clock),
         damage=printable(" ".join(sections["damage"]), 200),
@@ -55,8 +57,12 @@ def parse_disk(lines: Iterable[str], data: str, *, sent: float, received: float)
         replica="replica" in facts,
         follows=_address(facts.get("follows", ())),
         nodes="\n".join(sections["node"]),
-        start=_start(sections, clock),
-        aside={f"{data}/aside/{printable(name, 40)}": position for name, position in kept.items() if position},
+        start=None if was_replica else start,
+        aside={path: position for path, rows in aside.items() if (position := _position(rows, clock))},
+        reported=frozenset(path for path, rows in aside.items() if "reported" in rows),
+        replica_start=start if was_replica else None,
+        waiting=printable(" ".join(sections["waiting"]), 300),
+        failed_replicas=tuple(_failed_replicas(sections["failed"], clock)),
     )
 
 
@@ -153,9 +159,16 @@ def _log_with_snapshot(log: Position, snapshot: Position, facts: _Facts) -> Posi
 def _start(sections: Mapping[str, list[str]], clock: _HostClock) -> Start | None:
     facts = _facts(sections["start"])
     time = clock.ours(_number("".join(sections["started"])))
-    if not time or facts.get("format") != ["1"] or "replica" in facts:
+    if not time or facts.get("format") != ["1"]:
         return None
-    return Start(time, _position(facts, clock))
+    return Start(time, _position(facts, clock), allowed="allowed" in facts)
+
+
+def _failed_replicas(lines: Iterable[str], clock: _HostClock) -> Iterator[FailedReplica]:
+    for line in lines:
+        match line.split():
+            case [node, seen, noted, *_] if clock.ours(_number(seen)):
+                yield FailedReplica(node, clock.ours(_number(seen)), clock.ours(_number(noted)))
 
 
 def _address(words: Sequence[str]) -> tuple[str, int] | None:

@@ -53,6 +53,7 @@ class ServerLoad:
         cut_off: clients that it has disconnected since the start because their output buffer was full. Redis 7.0 does
             not count them, so it is 0.
         paused: whether writes wait, as after CLIENT PAUSE. Only Valkey 8.1 and newer tell that.
+        replicated: bytes that it has received from primaries since the start.
         rewrite: the new append-only file that it is writing, if any.
     """
 
@@ -78,6 +79,7 @@ class ServerLoad:
     full_copies: int = 0
     cut_off: int = 0
     paused: bool = False
+    replicated: int = 0
     rewrite: AofRewrite | None = None
 
     @property
@@ -112,6 +114,7 @@ class ServerLoad:
             full_copies=_number(info, "sync_full"),
             cut_off=_number(info, "client_output_buffer_limit_disconnections"),
             paused=info.get("paused_actions", "none") != "none",
+            replicated=_number(info, "total_net_repl_input_bytes"),
             rewrite=AofRewrite.of(info),
         )
 

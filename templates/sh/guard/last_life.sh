@@ -13,7 +13,7 @@ note_start() { # TOKEN
 # Notes with which data the server starts; the time of the file is that of the start. By it, a run sees that a primary has started
 # from an older disk than a stopped replica has. After `allow`, the operator has chosen this disk. `note_start` syncs the directory.
 note_facts() {
-    { [ ! -e "$allowed" ] && data_facts >"$started.new" && sync -d "$started.new" && mv -f "$started.new" "$started"; } ||
+    { { data_facts && { [ ! -e "$allowed" ] || echo allowed; }; } >"$started.new" && sync -d "$started.new" && mv -f "$started.new" "$started"; } ||
         rm -f "$started.new" "$started"
 }
 

@@ -101,6 +101,7 @@ become() { # PORT
         choose_hold
         watch_aside "$1"
     fi
+    [ "$mode" != cluster ] || note_failed_replicas
     note_facts
     note_start "$$-$(ticks)"
     rm -f "$allowed" "$stopped" "$waiting"

@@ -1,4 +1,4 @@
-"""Reads the data directories of the servers on all hosts, and moves their files aside. One round trip for each host."""
+"""Reads the data directories on all hosts, marks them, and moves files aside. One round trip for each host."""
 
 from __future__ import annotations
 
@@ -7,16 +7,19 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from shardwright.app.environment import Environment
+from shardwright.app.hosts.hosts_over_ssh import host_access
 from shardwright.app.hosts.power import HostPower
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.progress import PhaseProgress
+from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
 from shardwright.platforms.hosts.changes.power import is_busy
-from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.data_directories import unreadable_disk
@@ -24,16 +27,33 @@ from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb, disk_command
 from shardwright.rendering import render
 from shardwright.server.disk_facts import parse_disk
+from shardwright.spec.model import HostSpec
 
 
 def read_disks(site: RunHosts, stopped: Collection[Seat]) -> dict[Seat, Disk]:
     """See `Site.disks`. Servers on hosts that were not looked at are missing."""
     hosts = [host for host in site.included if host.seen is not None]
-    results = run_parallel(lambda host: _read_host(site, host, stopped), hosts)
+    results = run_parallel(lambda host: _read_host(site.access, host, stopped), hosts)
     return {seat: disk for disks in results for seat, disk in disks.items()}
 
 
-def _read_host(site: RunHosts, host: HostInspection, stopped: Collection[Seat]) -> dict[Seat, Disk]:
+def look_over_ssh(environment: Environment, names: Collection[str]) -> dict[Seat, Disk]:
+    """Like `read_disks`, for a run without a site. It logs in on the hosts with these names, and checks no files."""
+
+    def read(spec: HostSpec) -> dict[Seat, Disk]:
+        host = HostInspection(spec)
+        try:
+            access.look(host)
+        except ShardwrightError:  # such a run needs no login
+            return {}
+        return _read_host(access, host, ())
+
+    with host_access(environment) as access:
+        results = run_parallel(read, [host for host in environment.spec.hosts if host.name in names])
+    return {seat: disk for disks in results for seat, disk in disks.items()}
+
+
+def _read_host(access: HostAccess, host: HostInspection, stopped: Collection[Seat]) -> dict[Seat, Disk]:
     blueprint, state = host.blueprint_and_state
     disks = {one.seat: unreadable_disk(one, blueprint, state) or Disk() for one in blueprint.servers}
     present = [one for one in blueprint.servers if state.data_of(one.name).real and not disks[one.seat].unknown]
@@ -43,7 +63,7 @@ def _read_host(site: RunHosts, host: HostInspection, stopped: Collection[Seat]) 
     limit = LOOK_SECONDS + CHECK_SECONDS * sum(one.seat in stopped for one in present)
     sent = time.time()
     try:
-        output = site.access.shell.read(host.spec, _script(blueprint, verbs), seconds=limit)
+        output = access.shell.read(host.spec, _script(blueprint, verbs), seconds=limit)
     except ShardwrightError as error:
         return disks | {one.seat: Disk(unknown=error.message) for one in present}
     received = time.time()
@@ -54,22 +74,20 @@ def _read_host(site: RunHosts, host: HostInspection, stopped: Collection[Seat]) 
     return disks
 
 
-def set_aside(site: RunHosts, seats: Collection[Seat]) -> None:
+def set_aside(site: RunHosts, seats: Collection[Seat], *, with_identity: bool) -> None:
     """See `Site.set_aside`. A unit that only waits in its guard, or fails again and again, is stopped, too."""
+    verb = DiskVerb.FORSAKE if with_identity else DiskVerb.ASIDE
 
     def move(host: HostInspection) -> Iterable[ShardwrightError]:
         blueprint = host.blueprint_and_state[0]
-        verbs = {one: DiskVerb.ASIDE for one in blueprint.servers if one.seat in seats}
+        verbs = {one: verb for one in blueprint.servers if one.seat in seats}
         if not verbs:
             return
         site.session.require_lock()
         output = site.access.shell.change(host.spec, _script(blueprint, verbs), seconds=LOOK_SECONDS)
         for one in verbs:
             if not any(line.startswith("kept ") for line in _lines_of(one, output.lines)):
-                words = " ".join(output.errors)[-200:] or "no words"
-                text = f"{subject(host.spec)}: the files in {one.data} could not be moved aside ({words})"
-                hint = "look at its file system, owner and mode; then run the same command again"
-                yield ApplyError("data-dir-unwritable", text, hint=hint)
+                yield _unwritable(host.spec, f"the files in {one.data} could not be moved aside", output)
         site.access.look(host)
 
     seen = [host.blueprint_and_state for host in site.included]
@@ -78,6 +96,29 @@ def set_aside(site: RunHosts, seats: Collection[Seat]) -> None:
         [seat for seat in seats if seat in busy], PhaseProgress(site.session.progress, "Stop older copies")
     )
     site.on_each(move)
+
+
+def mark_disks(site: RunHosts, seats: Collection[Seat], mark: DiskVerb) -> None:
+    """See `Site.mark_disks`."""
+
+    def write(host: HostInspection) -> Iterable[ShardwrightError]:
+        blueprint = host.blueprint_and_state[0]
+        verbs = {one: mark for one in blueprint.servers if one.seat in seats}
+        if not verbs:
+            return
+        site.session.require_lock()
+        output = site.access.shell.change(host.spec, _script(blueprint, verbs), seconds=LOOK_SECONDS)
+        for one in verbs:
+            if "marked" not in _lines_of(one, output.lines):
+                yield _unwritable(host.spec, f"{one.data} could not be marked for its guard", output)
+
+    site.on_each(write)
+
+
+def _unwritable(host: HostSpec, what: str, output: Output) -> ApplyError:
+    words = " ".join(output.errors)[-200:] or "no words"
+    hint = "look at its file system, owner and mode; then run the same command again"
+    return ApplyError("data-dir-unwritable", f"{subject(host)}: {what} ({words})", hint=hint)
 
 
 def _script(blueprint: Blueprint, verbs: dict[Instance, DiskVerb]) -> str:

@@ -120,6 +120,24 @@ class HostPower:
 
         self._change(changes, progress)
 
+    def start_installed(self, seats: Collection[Seat]) -> None:
+        """See `Site.start_installed`."""
+
+        def changes(host: HostInspection) -> Sequence[Change]:
+            self.site.access.look(host)  # a guard may have ended its wait
+            blueprint, state = host.blueprint_and_state
+            chosen = []
+            for one in _processes(host):
+                is_installed = one in blueprint.sidecars or one.endpoint.port in state.adopted
+                is_wanted = one not in blueprint.servers or one.seat in seats
+                if is_installed and is_wanted and not _runs(one, host):
+                    chosen.append(one)
+            empty = [one.seat for one in blueprint.servers if one in chosen and not state.data_of(one.name).held]
+            _require_current_guard(host, empty)
+            return tuple(power.start_changes(blueprint, chosen))
+
+        self.site.change("Start servers", changes)
+
     def is_held(self) -> bool:
         """See `Power.is_held`. An interrupted stop has disabled services that still run."""
         return any(map(_enable_changes, self.site.included))

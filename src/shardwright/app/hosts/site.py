@@ -65,6 +65,7 @@ from shardwright.spec.model import HostSpec
 if TYPE_CHECKING:
     from shardwright.app.site import Power
     from shardwright.platforms.hosts.control.seed_files import SeedFiles
+    from shardwright.platforms.survey_script import DiskVerb
 
 SUPPLIABLE = frozenset(
     {
@@ -298,11 +299,26 @@ class HostSite(RunHosts):
 
         return read_disks(self, stopped)
 
-    def set_aside(self, seats: Collection[Seat]) -> None:
+    def set_aside(self, seats: Collection[Seat], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`."""
         from shardwright.app.hosts.disks import set_aside  # most runs don't need its imports
 
-        set_aside(self, seats)
+        set_aside(self._reached(), seats, with_identity=with_identity)
+
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb) -> None:
+        """See `Site.mark_disks`."""
+        from shardwright.app.hosts.disks import mark_disks  # most runs don't need its imports
+
+        mark_disks(self._reached(), seats, mark)
+
+    def start_installed(self, seats: Collection[Seat]) -> None:
+        """See `Site.start_installed`."""
+        from shardwright.app.hosts.power import HostPower  # most runs don't need its imports
+
+        HostPower(self._reached()).start_installed(seats)
+
+    def _reached(self) -> RunHosts:
+        return RunHosts(self.session, self.access, [host for host in self.included if host.seen is not None])
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""

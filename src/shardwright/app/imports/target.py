@@ -8,6 +8,7 @@ from functools import partial
 
 from shardwright.app.backup.data_access import connect, finish_restore, unfinished_restore
 from shardwright.app.restore.keys import read_rooms
+from shardwright.app.saved_data import sync_append_only_files
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.imports.control.target import Target
@@ -35,7 +36,8 @@ def open_target(session: Session) -> Iterator[Target]:
 
         rooms = partial(read_rooms, session, transport=transport)
         saves = bool(persistence.save) and not persistence.aof
-        with closing(Target(context, find_shards, partial(connect, session), rooms, saves=saves)) as target:
+        sync = partial(sync_append_only_files, session, context)
+        with closing(Target(context, find_shards, partial(connect, session), rooms, saves=saves, sync=sync)) as target:
             if begun := unfinished_restore(target.shards, transport):
                 text = f"the cluster holds only a part of the backup {begun}"
                 raise PlanError("restore-unfinished", text, hint=finish_restore(begun))

@@ -65,7 +65,7 @@ class Volumes:
             return dict.fromkeys(seats, Disk(unknown=error.message))
         return {seat: disks[seat.name] for seat in seats}
 
-    def set_aside(self, names: Collection[str]) -> None:
+    def set_aside(self, names: Collection[str], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`. Kubernetes starts a server again unless its StatefulSet is stopped."""
         self.session.require_lock()
         self._pods = read_pods(self.platform.api, self.platform.spec.name)
@@ -75,13 +75,25 @@ class Volumes:
             try:
                 self._change(mounts, MarkVerb.CLOSE, None)
                 self._await_end(self._delete_pods(names))
-                self._change(mounts, MarkVerb.LOOK, DiskVerb.ASIDE)
+                self._change(mounts, MarkVerb.LOOK, DiskVerb.FORSAKE if with_identity else DiskVerb.ASIDE)
             finally:
                 self._change(mounts, MarkVerb.REOPEN, None)
         for name in names:
             self.platform.note_change(f"move the data files of {name} aside")
         # They have refused to start, and would wait ever longer.
         self._await_end(self._delete_pods(names, gracePeriodSeconds=EMPTY_GRACE))
+
+    def mark(self, names: Collection[str], mark: DiskVerb) -> None:
+        """See `Site.mark_disks`. Between two starts of a container, another pod has to mount the volume."""
+        self.session.require_lock()
+        self._pods = read_pods(self.platform.api, self.platform.spec.name)
+        unmarked = [name for name in names if "marked" not in self._run(name, name, MarkVerb.LOOK, mark)]
+        if not unmarked:
+            return
+        with self._mounted(unmarked) as mounts:
+            for name, why in mounts.failures.items():
+                raise _not_moved(name, f"no pod could mount its volume: {why}")
+            self._change(mounts, MarkVerb.LOOK, mark)
 
     @property
     def _changes(self) -> bool:
@@ -222,5 +234,5 @@ def _reason(lines: list[str]) -> str:
 
 
 def _not_moved(name: str, why: str) -> ApplyError:
-    text = f"the data files of {name} could not be moved aside: {why}"
+    text = f"the data files of {name} could not be marked or moved aside: {why}"
     return ApplyError("data-dir-unwritable", text, hint="correct that; then run the same command again")

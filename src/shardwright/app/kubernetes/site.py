@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +22,7 @@ from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.certificates import Certificates
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.key_record import read_record
 from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.plan import Hazard
 from shardwright.model.process import server_of
@@ -43,12 +45,14 @@ from shardwright.platforms.kubernetes.control.watch_pods import read_pods
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
     from shardwright.app.site import Healing, Power
     from shardwright.platforms.hosts.control.connections import Connections
+    from shardwright.platforms.survey_script import DiskVerb
 
 
 @contextmanager
@@ -171,12 +175,20 @@ class PodSite:
                 pods, claims, nodes = read_pods(api, spec.name), read_claims(api, spec), lost_nodes(api)
                 cut_off = any(pod.node in nodes or not pod.ready for pod in pods.values())
             with_data = pods_with_data(spec.name, claims)
-            if not with_data or not (cut_off or silent_pods((*with_data, *pods), pods)):
+            if not with_data:
+                return False
+            if not (cut_off or silent_pods((*with_data, *pods), pods) or self._has_new_starts(pods.values())):
                 return False
             self.platform.look_at(pods)
         except ShardwrightError:  # the run goes on, or fails with an error of its own
             return False
         return True
+
+    def _has_new_starts(self, pods: Iterable[PodState]) -> bool:
+        """Whether a server has started since the record of the last deploy. Its guard may have kept files aside."""
+        starts = [datetime.fromisoformat(pod.started).timestamp() for pod in pods if pod.started]
+        records = filter(None, map(read_record, self.platform.key_records())) if starts else ()
+        return any(max(starts) >= record.written for record in records)
 
     def disks(self, stopped: Collection[Seat]) -> Mapping[Seat, Disk]:
         """See `Site.disks`."""
@@ -187,13 +199,22 @@ class PodSite:
         self._has_data |= {seat.name: disk.position is not None for seat, disk in disks.items() if not disk.unknown}
         return disks
 
-    def set_aside(self, seats: Collection[Seat]) -> None:
+    def set_aside(self, seats: Collection[Seat], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`."""
         from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
 
         if names := [seat.name for seat in seats]:
-            Volumes(self.platform, self.session).set_aside(names)
+            Volumes(self.platform, self.session).set_aside(names, with_identity=with_identity)
             self._has_data |= dict.fromkeys(names, False)
+
+    def mark_disks(self, seats: Collection[Seat], mark: DiskVerb) -> None:
+        """See `Site.mark_disks`."""
+        from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
+
+        Volumes(self.platform, self.session).mark([seat.name for seat in seats], mark)
+
+    def start_installed(self, seats: Collection[Seat]) -> None:
+        """Does nothing: Kubernetes starts the containers again and again."""
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""

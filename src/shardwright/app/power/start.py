@@ -15,7 +15,7 @@ from shardwright.app.proof import prove
 from shardwright.app.session import Session
 from shardwright.app.site import Power
 from shardwright.app.unfinished_restore import unfinished_findings
-from shardwright.model.plan import Phase, Plan, Promote, SetAside, Step
+from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
@@ -114,7 +114,7 @@ class _Starting(Job[StartStep]):
             if self._surveyed:  # replicas may have taken over, so that one host has most primaries
                 session.mode.spread_primaries(context)
             findings = (*session.findings(), *unfinished_findings(session, context.transport))
-            prove(session, session.mode.verify(context, extra_findings=findings))
+            prove(session, session.mode.verify(context, extra_findings=findings), surveyed=bool(self._surveyed))
 
     def _start_phases(self) -> Iterator[Phase[StartStep]]:
         """The last phase is always there: it waits until all servers have loaded their data."""
@@ -130,7 +130,7 @@ class _Starting(Job[StartStep]):
 
 
 def _sets_aside(phase: Phase[StartStep]) -> bool:
-    return phase is _SURVEY_AGAIN or _has(phase, SetAside)
+    return phase is _SURVEY_AGAIN or _has(phase, SetAside) or _has(phase, Lead)
 
 
 def _has(phase: Phase[StartStep], kind: type) -> bool:

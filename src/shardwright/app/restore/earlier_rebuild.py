@@ -37,12 +37,11 @@ def write_record(session: Session, record: RestoreRecord) -> None:
 
 
 def passed_over(session: Session, source: SetReader) -> Finding | None:
-    """Return why nothing is to be restored, if an earlier rebuild has ended. Changes nothing.
+    """Return why nothing is to be restored, if an earlier rebuild has ended. Look at the hosts first.
 
     Raises:
         ShardwrightError: ``restore-not-empty``: it was from another backup; or the hosts or pods can't be looked at.
     """
-    session.site.look()
     found, unfinished = session.site.data()
     record = read_record(session) if found and not unfinished else None
     if record is None or _is_opening(session):

@@ -17,6 +17,7 @@ from shardwright.app.job import Job
 from shardwright.app.restore import keys
 from shardwright.app.restore.history import RestoreHistory
 from shardwright.app.restore.source import expiry_notes
+from shardwright.app.saved_data import sync_append_only_files
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.control.restore_keys import KeyWriter, failed
@@ -132,6 +133,7 @@ class KeyRestore(Job[RestoreStep]):
         notes = [self.history.ending()] if self.history else []
         ask(self.context.transport, keeper, *notes, unmark)
         keys.save([step for step in saves if step.node == keeper], backup, self.context)
+        sync_append_only_files(self.session, self.context, [shard.primary for shard in self.shards])
 
     def _require_no_losses(self, *, clients: bool) -> None:
         primaries = {shard.primary for shard in self.session.mode.settled_shards(self.context.transport)}

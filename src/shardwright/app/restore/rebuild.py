@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from shardwright.app.deploy import Deploy
 from shardwright.app.environment import Environment
 from shardwright.app.plan import preview, preview_places
+from shardwright.app.restore.damaged_files import damaged_files, give_up
 from shardwright.app.restore.earlier_rebuild import passed_over
 from shardwright.app.restore.filling import SECONDS, fill
 from shardwright.app.restore.keys import require_room
@@ -37,6 +38,11 @@ def rebuild(session: Session) -> None:
     session.take_lock()
     give_up_lost_export(session, lambda: deploy.require_possible({}))  # the hosts can't be inspected before
     restoring = closed(session.environment)
+    session.site.look()
+    if damaged := damaged_files(session):
+        deploy.require_possible(session.site.resources())
+        check_deferred(deploy.source, deploy.source.backup.shards, session.progress)
+        give_up(session, damaged)
     if finding := passed_over(session, deploy.source):
         # An earlier rebuild has ended. Clients may have written since.
         session.found += (finding,)
@@ -55,6 +61,13 @@ def preview_rebuild(session: Session) -> None:
     deploy = _Rebuild(session, wanted=session.environment, source=source)
     restoring = closed(session.environment)
     with suppress(ObservationError):  # the preview says which hosts it can't look at
+        session.site.look()
+        if damaged := damaged_files(session):
+            way_in = deploy.require_possible(session.site.resources())
+            session.notes += [f"would {step}" for step in damaged]
+            session.notes.append(f"would restore {source.folder}: {source.backup}; {way_in}")
+            session.pending = True
+            return
         finding = passed_over(session, source)
     if finding is not None:
         session.notes.append(f"would restore nothing: {finding.message}")

@@ -58,6 +58,7 @@ class Target:
         connect: opens a stream to a server, and logs in.
         read_rooms: returns the memory of servers.
         saves: whether the servers keep their data only in snapshots.
+        sync: returns when the append-only files of these servers are on disk.
 
     Attributes:
         shards: as they were when the servers last settled.
@@ -75,9 +76,11 @@ class Target:
         read_rooms: Callable[[Sequence[Seat]], Mapping[Seat, Room]],
         *,
         saves: bool,
+        sync: Callable[[Sequence[Seat]], object],
     ) -> None:
         self.context = context
         self._find_shards, self._connect, self._read_rooms, self._saves = find_shards, connect, read_rooms, saves
+        self._sync = sync
         self._streams: dict[int, PrimaryStream] = {}
         self._used: dict[int, float] = {}
         self._lock_checked = -LOCK_SECONDS
@@ -247,8 +250,9 @@ class Target:
         Wait(self.context.clock, REPLICA_SECONDS, 0.005, work=work).until(look, too_slow)
 
     def make_durable(self) -> None:
-        """Wait for the replicas. Primaries without an append-only file save a snapshot, which may take long."""
+        """Wait for the replicas and the disks. Primaries without an append-only file save a snapshot."""
         self.await_replicas()
+        self._sync(self.primaries)
         if self._saves:
             memory = sum(load.memory for load in self.loads().values())
             phase = Phase("save", (), Until.WHOLE, SECONDS * len(self.shards) + memory / SLOWEST)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from shardwright.model.disk import Disk
+from shardwright.model.disk import Disk, FailedReplica
 from shardwright.model.endpoint import NodeId, host_port
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
@@ -21,6 +21,8 @@ from shardwright.server.replies import Unreadable
 
 _JUST_STARTED = 3.0
 """A server that starts takes its saved peers for seen at that moment. Seconds for which such times tell nothing."""
+_LAST_ANSWER_ERROR = 15.0
+"""Seconds for which a node may have run after its last answer to a peer. Peers ask after half a node timeout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +65,8 @@ def survey_shards(
     """
     lists = {seat: nodes for seat in answers if (nodes := _node_list(answers[seat], disks[seat])) is not None}
     members = {seat: member_at(seat, answers[seat], disks[seat]) for seat in answers}
-    cluster = _Cluster(lists, members, seats, port)
+    failures = [failure for disk in disks.values() for failure in disk.failed_replicas]
+    cluster = _Cluster(lists, members, seats, port, failures)
     owners = cluster.owners()
     has_votes = 2 * sum(cluster.is_up(owner.id) for owner in owners) > len(owners)
     shards = (cluster.shard(owner) for owner in (*owners, *cluster.first_targets(owners), *cluster.disowned(owners)))
@@ -89,6 +92,7 @@ class _Cluster:
     members: Mapping[Seat, Member]
     seats: Mapping[tuple[str, int], Seat]
     port: int
+    failures: Collection[FailedReplica]
 
     def owners(self) -> list[PeerView]:
         """The newest claim to the slots of each shard. A running server knows its own slots best."""
@@ -168,7 +172,7 @@ class _Cluster:
     def _replica(self, seat: Seat, owner: PeerView) -> Member:
         nodes = self.lists[seat]
         lag = 0.0 if self.is_up(owner.id) else self._link_lag(nodes, owner.id)
-        behind = lag or self._failed_for(nodes.myself.id, owner.id)
+        behind = lag or self._failed_for(nodes.myself.id, owner.id) or self._down_before_outage(seat)
         return replace(self.members[seat], follows=nodes.myself.primary_id == owner.id, behind=behind)
 
     def _listed_replicas(self, owner: PeerView) -> list[NodeId]:
@@ -215,6 +219,17 @@ class _Cluster:
             if nodes.answer is None and health == [Health.FAILED, Health.OK] and nodes.seen.get(replica):
                 spans.append(nodes.written - nodes.seen[replica])
         return max(spans)
+
+    def _down_before_outage(self, seat: Seat) -> float:
+        """The most seconds for which a replica was down before its peers crashed; 0 if it has had a link since."""
+        member, node_id = self.members[seat], self.lists[seat].myself.id
+        if member.heard or member.position is None:
+            return 0.0
+        spans = []
+        for failure in self.failures:
+            if failure.node == node_id and member.position.written < failure.seen + _LAST_ANSWER_ERROR:
+                spans.append(failure.noted - failure.seen)
+        return max(spans, default=0.0)
 
 
 def _belongs(nodes: _NodeList, owner: PeerView) -> bool:

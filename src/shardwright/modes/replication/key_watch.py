@@ -20,6 +20,7 @@ from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wording import count, listed
 from shardwright.modes.replication.held_servers import is_held
 from shardwright.modes.replication.key_counts import SHORTEST_KEY
+from shardwright.modes.replication.leader_watch import LeaderWatch
 from shardwright.modes.replication.observed_server import ObservedServer
 
 _CONSENTS = frozenset(
@@ -87,17 +88,19 @@ class _Remembered:
 
 
 class KeyWatch:
-    """Remembers each copy with keys, until a later look accounts for them."""
+    """Remembers each copy with keys, until a later look accounts for them. `leaders` gets each look, too."""
 
     def __init__(self) -> None:
         self._remembered: dict[tuple[str, str], _Remembered] = {}
         self._copies: Sequence[ShardCopy] = ()
+        self.leaders = LeaderWatch()
         self._allowed = SlotSet()
         self._outdated: set[Seat] = set()
 
     def see(self, copies: Iterable[ShardCopy]) -> None:
         """Take in one look at the servers. Leave out those that are loading their data."""
         self._copies = [*copies]
+        self.leaders.see(self._copies)
         leaders = [copy for copy in self._copies if copy.leads]
         by_history = {history: copy for copy in leaders for history in (copy.former_history, copy.history)}
         self._remember(copy for copy in self._copies if not copy.is_current and copy.seat not in self._outdated)
@@ -139,6 +142,7 @@ class KeyWatch:
 
     def findings(self, name: str) -> Iterator[Finding]:
         """An error for each of the `losses`. Its subject is the slots, or `name` if that is all of them."""
+        yield from self.leaders.findings()
         for lost in self._lost():
             leaders = [copy for copy in self._copies if copy.leads and copy.slots & lost.slots]
             left = sum(copy.view.keys for copy in leaders)

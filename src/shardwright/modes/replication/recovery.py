@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from shardwright.errors import PlanError
-from shardwright.model.disk import Position
+from shardwright.model.disk import Position, Start
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, SetAside
@@ -69,6 +69,26 @@ class Recovery:
             return ()
         older = (one for one in self.shard.replicas if one.position and compare(one.position, newest) is Order.OLDER)
         return tuple(member.seat for member in older if member.seat is not None)
+
+    @property
+    def awaited(self) -> tuple[Member, ...]:
+        """The silent members that may have newer data than the stopped primary that is to lead."""
+        primary = self.shard.primary
+        if self.leader is not primary or primary.running:
+            return ()
+        return tuple(member for member in self.shard.replicas if member.unknown)
+
+    @property
+    def wait_hazards(self) -> tuple[Hazard, ...]:
+        """What may be lost if that primary starts without the `awaited` members."""
+        primary, hazards = self.shard.primary, []
+        for member in self.awaited:
+            text = (
+                f"{self.shard.name}: {primary.name} would start with {_age(_position(primary))}, and later writes "
+                f"would be lost; {described(member)}"
+            )
+            hazards.append(Hazard(HazardKind.DISCARDS_WRITES, primary.name, text))
+        return tuple(hazards)
 
     @property
     def lost(self) -> bool:
@@ -142,9 +162,8 @@ def described(member: Member) -> str:
     return f"{text}, and has started with {_age(member.start.position)}"
 
 
-def was_missed(position: Position, primary: Member) -> bool:
-    """Whether a copy has writes that were made before the primary's last start, and that its disk lacked then."""
-    start = primary.start
+def was_missed(position: Position, start: Start | None) -> bool:
+    """Whether a copy has writes that were made before this start of the primary, and that its disk lacked then."""
     if start is None or position.blank:
         return False
     if start.position is None:
@@ -162,8 +181,9 @@ def _with_primary(shard: ShardSurvey, replicas: Sequence[Member], chosen: Collec
     """The primary has data. Only its own replicas can have newer data: it was elected in place of any other member."""
     primary = shard.primary
     followers = [member for member in replicas if member.follows and not member.linked]
-    # It has started from an older disk, and clients may have written to it since.
-    if missed := [member for member in followers if was_missed(_position(member), primary)]:
+    # It has started from an older disk, and clients may have written to it since. Nobody is asked twice about that.
+    start = None if primary.start is None or primary.start.allowed else primary.start
+    if missed := [member for member in followers if was_missed(_position(member), start)]:
         rivals = (*_newest(missed)[:1], primary) if _newest(missed) else (*missed, primary)
         return _chosen_among(shard, rivals, chosen)
     if primary.running:
@@ -247,7 +267,8 @@ def _risks(shard: ShardSurvey, leader: Member) -> Iterator[str]:
         elif member.damage and member.follows and not serves and (lead := _lead(member, leader)) > STALE:
             yield f"the damaged files of {member.name} have writes of {duration(lead)} more"
     if replaces and leader.behind > STALE and not _has_copy(shard.primary):
-        yield f"its link broke {duration(leader.behind)} before its primary failed: it lacks the writes of that time"
+        gap = duration(leader.behind)
+        yield f"its link broke up to {gap} before its primary failed: it has {_age(_position(leader))}"
 
 
 def _lead(member: Member, leader: Member) -> float:

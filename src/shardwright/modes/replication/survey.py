@@ -35,6 +35,7 @@ class ServerAnswer:
         clock: its own time, in seconds since 1970.
         uptime: seconds since its start.
         nodes: in a cluster, its reply to CLUSTER NODES.
+        replicated: bytes that it has received from primaries since its start.
     """
 
     position: Position
@@ -46,6 +47,7 @@ class ServerAnswer:
     clock: float = 0.0
     uptime: float = 0.0
     nodes: str = ""
+    replicated: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +68,14 @@ class Member:
         follows: whether it is a replica of the shard's primary, and not of an earlier one.
         linked: whether it has a link to that primary now.
         heard: whether it has had one since its start. Only such a replica is elected.
-        behind: seconds by which its link broke before the primary was last seen; 0 if that is not known.
+        behind: seconds by which its link may have broken before the primary was last seen; 0 if that is not known.
         aside: the data files that it keeps aside, by their directory.
         fenced: whether it is unknown because its machine is known to be off.
         uptime: seconds since the start of its server, if that answers.
+        replicated: bytes that this server has received from primaries.
+        reported: the directories of `aside` that a run has reported.
+        loaded: its last start in any role, unless it has copied another member since.
+        waiting: why its guard keeps it down; empty if it does not.
     """
 
     name: str
@@ -89,6 +95,10 @@ class Member:
     aside: Mapping[str, Position] = field(default_factory=dict)
     fenced: bool = False
     uptime: float = 0.0
+    replicated: int = 0
+    reported: frozenset[str] = frozenset()
+    loaded: Start | None = None
+    waiting: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,9 +151,10 @@ def is_down(answer: ServerAnswer | Silence) -> bool:
 
 def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
     """The member at a seat, from what its server and its disk say."""
-    member = Member(seat.name, seat, disk.position, start=disk.start, aside=disk.aside)
+    member = Member(seat.name, seat, disk.position, start=disk.start, aside=disk.aside, reported=disk.reported)
     if isinstance(answer, ServerAnswer):
-        return _answering(member, answer)
+        loaded = None if answer.replicated else disk.start or disk.replica_start
+        return _answering(replace(member, loaded=loaded, replicated=answer.replicated), answer)
     if answer.reason == "loading" and not disk.unknown:
         return replace(member, running=True)
     if not is_down(answer):
@@ -151,9 +162,9 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
     if disk.unknown:
         unknown = f"it does not answer, and {disk.unknown}"
         return replace(member, unknown=unknown, pending=disk.pending, fenced=disk.fenced)
-    if disk.running and answer.reason not in _NO_SERVER:
+    if disk.running and not disk.waiting and answer.reason not in _NO_SERVER:
         return replace(member, unknown="it runs, but does not answer")
-    return replace(member, damage=disk.damage, crashed=disk.crashed)
+    return replace(member, damage=disk.damage, crashed=disk.crashed, loaded=disk.start, waiting=disk.waiting)
 
 
 def _answering(member: Member, answer: ServerAnswer) -> Member:

@@ -14,6 +14,9 @@ from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.replies import number
 
+ELECTION = 15.0
+"""Seconds in which Sentinels elect a leader, or give up."""
+
 
 def survey_shard(
     topology: Topology,
@@ -42,11 +45,20 @@ def survey_shard(
         if seat != home and (followed[seat] == at or not seat.leaving)
     )
     voters = sum(watch.primary == at for watch in state.watches.values())
-    has_votes = voters >= int(topology.quorum) and 2 * voters > len(topology.all_sentinels)
+    has_votes = (
+        voters >= int(topology.quorum) and 2 * voters > len(topology.all_sentinels) and not _has_stalled(state, silence)
+    )
     names = {address: seat.name for seat, address in addresses.items()}
     silent = (seat for seat, member in members.items() if not member.running and seat in addresses)
     absences = {seat.name: absence for seat in silent if (absence := _absence(addresses[seat], state, names))}
     return (ShardSurvey(topology.primary_name, primary, replicas, has_votes=has_votes, absences=absences),)
+
+
+def _has_stalled(state: State, silence: float) -> bool:
+    """Whether an election is overdue. After a split vote, Sentinels pause for twice their failover timeout."""
+    watches = state.watches.values()
+    down_after = max((number(watch.options, "down-after-milliseconds") / 1000 for watch in watches), default=0.0)
+    return silence > down_after + ELECTION and not any("failover_in_progress" in watch.doubts for watch in watches)
 
 
 def _absence(at: Address, state: State, names: Mapping[Address, str]) -> Absence | None:

@@ -96,6 +96,7 @@ class PodState:
         memory: the server's limit on memory in bytes; 0 for none.
         oom_kills: the containers that run again after they were killed for lack of memory, and when that was.
         containers: the names of all its containers.
+        started: when the container of its server started, as in RFC 3339; empty if that does not run.
     """
 
     name: str
@@ -118,6 +119,7 @@ class PodState:
     memory: int = 0
     oom_kills: tuple[tuple[str, str], ...] = ()
     containers: tuple[str, ...] = ()
+    started: str = ""
 
     @property
     def answers(self) -> bool:
@@ -160,6 +162,7 @@ def pod_state(pod: Object) -> PodState:
         stopped=stopped,
         containers=tuple(one.get("name", "") for one in (*(spec.get("initContainers") or ()), *spec["containers"])),
         created=meta.get("creationTimestamp") or "",
+        started=(state.get("running") or {}).get("startedAt") or "",
         starting=server.get("containerID", "") if "running" in state and not server.get("started") else "",
         ready=readiness.get("status") == "True",
         unready=readiness.get("message") or "",

@@ -5,7 +5,7 @@ Only one server per host saves at a time, because each needs extra memory for th
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -25,6 +25,8 @@ TIMEOUT = 10.0
 """Time limit in seconds for one answer."""
 EMPTY_AOF = 200
 """Largest size in bytes of the append-only file of a server without keys."""
+FSYNC_PERIOD = 1.2
+"""Seconds in which a server with `appendfsync everysec` begins a sync."""
 SHORTEST, LONGEST = 0.05, 1.0
 """Shortest and longest pause between two checks, in seconds."""
 
@@ -95,6 +97,29 @@ def rewrite_aofs(nodes: Sequence[Seat], phase: Phase, context: WaitContext) -> d
     Returns the servers that failed, and why.
     """
     return _save(_AOF, nodes, phase, context)
+
+
+def await_fsync(nodes: Collection[Seat], phase: Phase, context: WaitContext) -> dict[Seat, str]:
+    """Wait until servers with `appendfsync everysec` have synced all writes so far. Returns those that have not, and why.
+
+    A server begins a sync each second, unless one runs. So the writes are on disk once it has been without a sync, a
+    second has passed, and it is without one again. WAITAOF would need Redis 7.2, and a write of our own.
+    """
+    idle_since: dict[Seat, float] = {}
+    left = {*nodes}
+    for _ in Wait(context.clock, phase.limit, SHORTEST, 0.2):
+        now = context.clock.now()
+        answers = context.transport.ask(dict.fromkeys(left, (("INFO", "persistence"),)), timeout=TIMEOUT)
+        for seat, answer in answers.items():
+            if isinstance(answer, Silence) or not isinstance(answer[0], bytes):
+                left.remove(seat)  # nothing more can be done for it, and its replica has the writes
+            elif not number(parse_fields(text_of(answer[0])), "aof_pending_bio_fsync"):
+                idle_since.setdefault(seat, context.clock.now())
+                if now - idle_since[seat] > FSYNC_PERIOD:
+                    left.remove(seat)
+        if not left:
+            break
+    return dict.fromkeys(left, f"its disk has not ended a sync within {phase.limit:.0f} s")
 
 
 def with_old_aofs(nodes: Sequence[Seat], transport: Transport) -> list[Seat]:

@@ -20,7 +20,7 @@ LINK_ERROR = 10.0
 """Seconds by which the last contact of a replica may be later than its last write: a primary pings that often."""
 
 _QUESTIONS: tuple[Command, ...] = (
-    ("INFO", "server", "replication", "persistence", "keyspace"),
+    ("INFO", "server", "replication", "persistence", "keyspace", "stats"),
     ("CONFIG", "GET", COPY_DELAY),
 )
 
@@ -34,6 +34,12 @@ def look_at_copies(
     answers = {seat: _answer(seat, reply, now) for seat, reply in sorted(replies.items())}
     disks = read_disks([seat for seat, answer in answers.items() if is_down(answer)])
     return answers, {seat: disks.get(seat, NOT_LOOKED_AT) for seat in answers}
+
+
+def stopped_servers(seats: Iterable[Seat], transport: Transport, timeout: float = TIMEOUT) -> dict[Seat, Silence]:
+    """The seats at which no server answers, each with the reason."""
+    answers = transport.ask(dict.fromkeys(seats, (("PING",),)), timeout=timeout)
+    return {seat: answer for seat, answer in answers.items() if isinstance(answer, Silence) and is_down(answer)}
 
 
 def _answer(seat: Seat, replies: Sequence[Reply] | Silence, now: float) -> ServerAnswer | Silence:
@@ -74,4 +80,5 @@ def _parsed(info: Mapping[str, str], settings: Mapping[str, str], nodes: str, no
         clock=number(info, "server_time_usec") / 1e6,
         uptime=number(info, "uptime_in_seconds"),
         nodes=nodes,
+        replicated=number(info, "total_net_repl_input_bytes"),
     )

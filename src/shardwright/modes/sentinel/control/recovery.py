@@ -16,10 +16,12 @@ from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.parsing import parse_watch, sentinel_questions
 from shardwright.modes.sentinel.plan import LIMIT
 from shardwright.modes.sentinel.rejoin import rejoin_phases
-from shardwright.modes.sentinel.state import State, Watch
-from shardwright.modes.sentinel.topology import Topology
+from shardwright.modes.sentinel.state import Address, State, Watch
+from shardwright.modes.sentinel.switchover import PREFERRED
+from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
 from shardwright.ports import Transport
+from shardwright.server.commands import config_set
 from shardwright.server.replies import Unreadable, number
 from shardwright.waiting import Wait
 
@@ -40,7 +42,11 @@ def promote(topology: Topology, context: RunContext, seat: Seat, *, deposes: boo
         return
     if state.at(view.primary) is None and state.watches:
         sentinel, watch = next(iter(state.watches.items()))
-        with _accepting_old_links(sentinel, watch, topology.primary_name, context.transport):
+        usual = dict(topology.settings)[PRIORITY]
+        with (
+            _accepting_old_links(sentinel, watch, topology.primary_name, context.transport),
+            _preferring(seat, view.settings.get(PRIORITY, usual), usual, context.transport),
+        ):
             _force_failover(topology, context, seat, state)
         return
     runner = PhaseRunner(topology, context, RestartNeeds(), whole=False)
@@ -75,8 +81,26 @@ def _accepting_old_links(sentinel: Seat, watch: Watch, name: str, transport: Tra
         set_to(usual)
 
 
+@contextmanager
+def _preferring(seat: Seat, before: str, usual: str, transport: Transport) -> Iterator[None]:
+    """Make this replica the first choice of the Sentinels. After a restart, its guard keeps them from choosing it."""
+    transport.ask({seat: (config_set(PRIORITY, PREFERRED),)}, timeout=TIMEOUT)
+    priority = before  # unless it is promoted
+    try:
+        yield
+        priority = usual
+    finally:
+        transport.ask({seat: (config_set(PRIORITY, priority),)}, timeout=TIMEOUT)
+
+
+def _is_ready_for(replica: Address, watch: Watch) -> bool:
+    """Whether the Sentinel has read the new priority of the replica, and can begin a failover."""
+    row = watch.replicas.get(replica)
+    return row is not None and row.priority == int(PREFERRED) and "failover_in_progress" not in watch.doubts
+
+
 def _force_failover(topology: Topology, context: RunContext, seat: Seat, state: State) -> None:
-    """Ask a Sentinel for a failover without a vote. It takes the replica with the highest offset.
+    """Ask a Sentinel for a failover without a vote. It takes the replica with the lowest priority.
 
     It refuses while its news of the replicas is older than 5 s, and it reads them only every 10 s. So ask again.
     """
@@ -90,7 +114,7 @@ def _force_failover(topology: Topology, context: RunContext, seat: Seat, state: 
             if watch is not None and watch.primary != former:
                 return
             # No look follows the last one, so that one asks for nothing.
-            if watch is not None and "failover_in_progress" not in watch.doubts and waited < phase.limit:
+            if watch is not None and _is_ready_for(state.servers[seat].at, watch) and waited < phase.limit:
                 answers = context.transport.ask({sentinel: (fail_over(name, coordinated=False),)}, timeout=TIMEOUT)
                 refusal = refusal_of(answers[sentinel])
                 if not refusal:

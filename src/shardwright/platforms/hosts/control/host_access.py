@@ -98,7 +98,9 @@ class HostInspection:
         summary = HostSummary(
             self.spec.name, looked, notes, clock, tuple(self.changes), needed, self.unsure, memory=memory
         )
-        return replace(summary, key_record=self.state.key_record) if self.state is not None else summary
+        if self.state is None:
+            return summary
+        return replace(summary, key_record=self.state.key_record, keeps_aside=bool(self.state.aside))
 
     def warn(self, code: str, text: str) -> None:
         """Add a warning to the report. The same text is added only once."""

@@ -29,6 +29,7 @@ class HostSummary:
         unseen: why the host could not be inspected; empty if nobody tried.
         memory: each server with the limits on its memory.
         key_record: see `HostState`.
+        keeps_aside: whether a server keeps data files aside.
     """
 
     name: str
@@ -42,6 +43,7 @@ class HostSummary:
     unseen: str = ""
     memory: tuple[tuple[str, tuple[MemoryRoom, ...]], ...] = ()
     key_record: str = ""
+    keeps_aside: bool = False
 
 
 @dataclass(frozen=True, slots=True)
