@@ -17,7 +17,6 @@ sys.meta_path.insert(0, Absent())
 import shardwright
 
 NEED_PYINFRA = tuple(f"shardwright.{name}" for name in ("hosts", "inventory", "facts", "deploys", "frontends.pyinfra"))
-NEED_PYINFRA += ("shardwright.adapters.ssh_login",)
 
 def walk(package):
     for found in pkgutil.iter_modules(package.__path__, package.__name__ + "."):

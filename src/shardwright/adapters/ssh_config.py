@@ -8,6 +8,7 @@ from __future__ import annotations
 import base64
 import binascii
 import getpass
+import glob
 import hmac
 import os
 import pwd
@@ -160,6 +161,22 @@ def _options(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Optio
         option, _, value = line.partition(" ")
         options.setdefault(option, []).append(value)
     return options
+
+
+def lines_of(file: Path, parents: tuple[Path, ...] = ()) -> Iterator[str]:
+    """The lines of a configuration, for a parser that knows neither `Include` nor a comment after a value."""
+    if file in parents:
+        raise ValueError(f"{file} includes itself")
+    for text in file.read_text(encoding="utf-8").splitlines():
+        line = re.sub(r"""("[^"]*"|'[^']*')|\s#.*""", r"\1", text).strip()
+        include = re.fullmatch(r"include[\s=]+(.*)", line, re.IGNORECASE)
+        if include is None:
+            yield line
+            continue
+        for pattern in shlex.split(include[1]):
+            for name in sorted(glob.glob(os.path.expanduser(pattern), root_dir=file.parent)):
+                if (included := file.parent / name).is_file():
+                    yield from lines_of(included, (*parents, file))
 
 
 def _file_of_ssh() -> str:

@@ -1,8 +1,8 @@
-"""The one ssh login: pyinfra's ssh client, set up to behave as the ssh program does.
+"""The ssh login: paramiko, set up to behave as the ssh program does.
 
-`login_data` is the host data for pyinfra's connector. `log_in` gives the same data to the same client, for verbs that
-run without pyinfra. The client gets a configuration and a known_hosts file for just this host, and our route to it.
-That avoids these faults of pyinfra 3.10 and paramiko:
+`log_in` is for verbs that run without pyinfra, and for jump hosts. `login_data` gives the same arguments to pyinfra's
+connector, as host data: a configuration and a known_hosts file for just this host, and our route to it. That avoids
+these faults of pyinfra 3.10 and paramiko:
 
 - `ProxyJump none` names a host, and `ProxyCommand none` crashes.
 - An unknown jump host is a question on the terminal. Its `Port 22`, and its own proxy, are misread.
@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import atexit
 import getpass
-import logging
 import os
 import shlex
 import shutil
@@ -34,9 +33,8 @@ from typing import Any, NamedTuple
 
 import paramiko
 from paramiko.agent import AgentSSH
-from pyinfra.api.exceptions import PyinfraError
-from pyinfra.connectors.ssh_util import load_key_with_certificate
-from pyinfra.connectors.sshuserclient.client import SSHClient, get_ssh_config
+from paramiko.hostkeys import HostKeyEntry
+from paramiko.pkey import UnknownKeyType
 
 from shardwright.adapters import ssh_config
 from shardwright.adapters.ssh import keep_alive
@@ -45,8 +43,6 @@ from shardwright.spec.file_access import is_readable_file
 from shardwright.spec.jump_host import hops, jump_hosts, through
 from shardwright.spec.model import HostSpec, Ssh
 from shardwright.spec.ssh_key import has_passphrase
-
-logging.getLogger("pyinfra").addHandler(logging.NullHandler())  # it logs errors that it also raises
 
 CONNECT_SECONDS = 15
 """Limit for each step of a login: TCP, the server's greeting, authentication."""
@@ -109,28 +105,29 @@ def _resolve(target: _Target) -> Login:
 
 
 def parsed_config(file: str, name: str) -> Options:
-    """The options of an ssh configuration for a name, as pyinfra reads them."""
+    """The options of an ssh configuration for a name, as paramiko reads them."""
     try:
-        options = get_ssh_config(file).lookup(name)
-    except Exception as error:  # pyinfra raises plain exceptions
+        options = paramiko.SSHConfig.from_text("\n".join(ssh_config.lines_of(Path(file)))).lookup(name)
+    except (paramiko.SSHException, OSError, ValueError, ImportError) as error:
         raise ConnectionError(f"{file}: {error}") from error
     return {option: value if isinstance(value, list) else [value or "none"] for option, value in options.items()}
 
 
 def _connect(target: _Target) -> paramiko.Transport:
-    login, client = _resolve(target), SSHClient()
-    with tempfile.TemporaryDirectory(prefix="shardwright-ssh-") as directory, ExitStack() as on_failure:
-        data = _data(target, login, Path(directory))
+    login, client = _resolve(target), paramiko.SSHClient()
+    client.set_missing_host_key_policy(_KnownHosts(login, accepts_new=_accepts_new(target, login)))
+    # paramiko asks the host for the type of key that it knows, and raises an error with both keys if they differ.
+    for line in _host_keys(login) or ():
+        with suppress(paramiko.SSHException, ValueError):
+            if (entry := HostKeyEntry.from_line(f"{login.key_name} {line}")) and entry.key:
+                known = client.get_host_keys()
+                if entry.key.get_name() not in known.get(login.key_name, {}):
+                    known.add(login.key_name, entry.key.get_name(), entry.key)
+    arguments = {"timeout": CONNECT_SECONDS, **_client_arguments(target, login), "auth_strategy": _KeyLogin(login)}
+    with ExitStack() as on_failure:
         on_failure.callback(client.close)
         try:
-            client.connect(  # type: ignore[no-untyped-call]
-                data["ssh_hostname"],
-                timeout=CONNECT_SECONDS,
-                _pyinfra_ssh_config_file=data["ssh_config_file"],
-                _pyinfra_ssh_known_hosts_file=data["ssh_known_hosts_file"],
-                _pyinfra_ssh_strict_host_key_checking=data["ssh_strict_host_key_checking"],
-                _pyinfra_ssh_paramiko_connect_kwargs=data["ssh_paramiko_connect_kwargs"],
-            )
+            client.connect(login.hostname, login.port, **arguments)
         except socket.gaierror as error:
             raise ConnectionError(f"{login.hostname}: {error.strerror}") from error
         except (paramiko.SSHException, EOFError) as error:
@@ -142,13 +139,55 @@ def _connect(target: _Target) -> paramiko.Transport:
     return transport
 
 
+class _KnownHosts(paramiko.MissingHostKeyPolicy):
+    """Refuses a host without a known key, or adds its key to the user's file."""
+
+    def __init__(self, login: Login, *, accepts_new: bool) -> None:
+        self._login, self._accepts_new = login, accepts_new
+
+    def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:  # noqa: ARG002
+        line = f"{key.get_name()} {key.get_base64()}"
+        known = _host_keys(self._login)
+        # A parallel login may have added it.
+        if known is not None and line in known:
+            return
+        # A host whose keys are all revoked is not a new one.
+        if known is not None or not self._accepts_new:
+            raise paramiko.SSHException(f"No host key for {hostname} found in known_hosts")
+        _append(Path(self._login.known_hosts[0]), f"{self._login.key_alias or hostname} {line}\n")
+
+
+def _host_keys(login: Login) -> list[str] | None:
+    keys = ssh_config.host_keys(login)
+    # pyinfra saves a new key under the host's name, even if it has an alias.
+    if keys is None and login.key_alias:
+        return ssh_config.host_keys(replace(login, key_alias=""))
+    return keys
+
+
+def _accepts_new(target: _Target, login: Login) -> bool:
+    return not target.ssh.strict_host_key or (target.configured and login.accepts_new)
+
+
 def _data(target: _Target, login: Login, directory: Path) -> dict[str, Any]:
-    """The host data that does not depend on the caller. Writes its files into `directory`."""
-    keys = _key_files(login)
+    """The host data that points pyinfra to our files, which are written into `directory`."""
     options = {"HostName": login.hostname, "Port": login.port, "User": login.user}
-    options |= {"IdentityFile": next(iter(keys), None), "CertificateFile": login.certificate}
+    options |= {"IdentityFile": next(iter(_key_files(login)), None), "CertificateFile": login.certificate}
     config = directory / "config"
     config.write_text("".join(f'{name} "{value}"\n' for name, value in options.items() if value), encoding="utf-8")
+    known_hosts, strictness = _known_hosts(login, directory, accepts_new=_accepts_new(target, login))
+    return {
+        "ssh_hostname": login.name,
+        "ssh_config_file": str(config),
+        "ssh_known_hosts_file": known_hosts,
+        "ssh_strict_host_key_checking": strictness,
+        "ssh_paramiko_connect_kwargs": _client_arguments(target, login),
+    }
+
+
+def _client_arguments(target: _Target, login: Login) -> dict[str, Any]:
+    """The arguments for paramiko's `connect`."""
+    keys = _key_files(login)
     arguments: dict[str, Any] = {
         "key_filename": keys[1:],
         "look_for_keys": not login.keys,
@@ -160,22 +199,14 @@ def _data(target: _Target, login: Login, directory: Path) -> dict[str, Any]:
     if login.seconds:
         arguments["timeout"] = login.seconds
     if login.agent or (login.only_keys and len(keys) < len(login.keys)):
-        arguments["auth_strategy"] = _AgentLogin(login)
+        arguments["auth_strategy"] = _KeyLogin(login)
     if route := _route(target, login):
 
         def transport(_: object, **options: Any) -> paramiko.Transport:
             return _RoutedTransport(route, **options)
 
         arguments |= {"sock": True, "transport_factory": transport}  # a new route for each of pyinfra's connections
-    accepts_new = not target.ssh.strict_host_key or (target.configured and login.accepts_new)
-    known_hosts, strictness = _known_hosts(login, directory, accepts_new=accepts_new)
-    return {
-        "ssh_hostname": login.name,
-        "ssh_config_file": str(config),
-        "ssh_known_hosts_file": known_hosts,
-        "ssh_strict_host_key_checking": strictness,
-        "ssh_paramiko_connect_kwargs": arguments,
-    }
+    return arguments
 
 
 def _key_files(login: Login) -> list[str]:
@@ -193,11 +224,17 @@ def _known_hosts(login: Login, directory: Path, *, accepts_new: bool) -> tuple[s
     file = Path(login.known_hosts[0])
     if not accepts_new:
         return str(file) if os.access(file, os.R_OK) else os.devnull, "yes"
+    _append(file, "")
+    return str(file), "accept-new"
+
+
+def _append(file: Path, text: str) -> None:
+    """Add to a known_hosts file, on a new line."""
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _FILES, file.open("ab+") as lines:
         lines.seek(max(0, lines.seek(0, os.SEEK_END) - 1))
-        lines.write(b"" if lines.read() in (b"", b"\n") else b"\n")
-    return str(file), "accept-new"
+        line_end = b"" if lines.read() in (b"", b"\n") else b"\n"
+        lines.write(line_end + text.encode())
 
 
 @cache
@@ -212,8 +249,8 @@ def _lasting_directory() -> str:
     return directory
 
 
-class _AgentLogin:
-    """paramiko's `auth_strategy` for another agent than the usual one, or for only some of its keys."""
+class _KeyLogin:
+    """paramiko's `auth_strategy` for key files and agents. paramiko's own can't choose the agent or its keys."""
 
     def __init__(self, login: Login) -> None:
         self._login = login
@@ -225,21 +262,40 @@ class _AgentLogin:
     def authenticate(self, transport: paramiko.Transport) -> None:
         user = self._login.user or getpass.getuser()
         with socket.socket(socket.AF_UNIX) as stream:
-            for key in (*self._files(), *self._agent_keys(stream)):
+            for key in self._keys(stream):
                 with suppress(paramiko.SSHException):
                     transport.auth_publickey(user, key)
                 if transport.is_authenticated():
                     return
         raise paramiko.AuthenticationException("Authentication failed.")
 
+    def _keys(self, stream: socket.socket) -> Iterator[paramiko.PKey]:
+        """In the order of ssh, since a host allows only a few tries: default files come last."""
+        if self._login.keys:
+            yield from self._files()
+        for key in self._agent_keys(stream):
+            # paramiko fails on a hardware key without this attribute (paramiko#2462).
+            key.public_blob = getattr(key, "public_blob", None)
+            yield key
+        if not self._login.keys:
+            yield from self._files()
+
     def _files(self) -> Iterator[paramiko.PKey]:
         defaults = (os.path.expanduser(f"~/.ssh/id_{kind}") for kind in ("rsa", "ecdsa", "ed25519"))
         for file in _key_files(self._login) if self._login.keys else defaults:
-            with suppress(PyinfraError, paramiko.SSHException, OSError):
-                yield load_key_with_certificate(file, None, self._login.certificate or None, allow_prompt=False)
+            # TypeError: the key has a passphrase.
+            with suppress(paramiko.SSHException, UnknownKeyType, OSError, TypeError, ValueError):
+                key = paramiko.PKey.from_path(file)
+                if os.path.isfile(self._login.certificate):
+                    with suppress(ValueError):  # it belongs to another key
+                        key.load_certificate(self._login.certificate)
+                yield key
 
     def _agent_keys(self, stream: socket.socket) -> Sequence[paramiko.PKey]:
         login = self._login
+        # With `IdentitiesOnly`, the agent is needed only for a named key that we can't read.
+        if login.only_keys and login.keys and len(_key_files(login)) == len(login.keys):
+            return ()
         agent: Any = AgentSSH()
         stream.settimeout(4 * CONNECT_SECONDS)  # the agent may ask its user
         try:
