@@ -18,8 +18,8 @@ SCRIPTS = sorted((ROOT / "deploy").rglob("*.py"))
 
 # Who may import a tool: files, or directories with a slash at the end. Lazy imports count as well.
 DOORS = {
-    "pyinfra": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh_login.py"],
-    "pyinfra_cli": ["shardwright/frontends/pyinfra/"],
+    "pyinfra": ["shardwright/frontends/pyinfra/"],
+    "pyinfra_cli": [],
     "gevent": ["shardwright/frontends/pyinfra/"],
     "paramiko": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh.py", "shardwright/adapters/ssh_login.py"],
     "redis": ["shardwright/adapters/resp.py"],
@@ -38,7 +38,7 @@ DOORS = {
     ],
     "pydantic_core": ["shardwright/spec/names.py", "shardwright/spec/security_schema.py"],
     "rich": ["shardwright/report/terminal.py", "shardwright/report/terminal_tables.py"],
-    "click": ["shardwright/frontends/cli/", "shardwright/frontends/pyinfra/command_line.py"],
+    "click": ["shardwright/frontends/cli/"],
     "packaging": ["shardwright/app/project/installed_files.py"],
     "patchelf": ["shardwright/platforms/hosts/bundle/"],
     "debian": ["shardwright/platforms/hosts/bundle/"],

@@ -336,17 +336,50 @@ def test_a_refused_argument_stops_the_users_operations_too(bare, argument, reaso
     ("change", "hook"),
     [
         ("del OperationMeta._maybe_is_change", "detects changes"),
-        ("del click.get_current_context().params['serial']", "reads its command line"),
+        ("sys.argv.append('--preview')", "reads its command line"),
+        ("del sys.modules['pyinfra_cli.cli']", "ends"),
         ("ctx_state.get().initialised = True", "starts its state"),
     ],
 )
-def test_a_pyinfra_without_a_private_hook_is_refused_before_any_host_is_contacted(bare, change, hook):
-    imports = "import click\nfrom pyinfra.api.operation import OperationMeta\nfrom pyinfra.context import ctx_state\n"
+def test_under_a_pyinfra_that_we_do_not_understand_nothing_changes(bare, change, hook):
+    imports = "import sys\nfrom pyinfra.api.operation import OperationMeta\nfrom pyinfra.context import ctx_state\n"
     (bare.directory / "other.py").write_text(f"{imports}{change}\nexec(open('inventory.py').read())\n")
-    result = pyinfra(bare, "deploy.py", inventory="other.py")
+    result = pyinfra(bare, write(bare, "both.py", 'server.shell("touch ran")\ncluster()\n'), inventory="other.py")
     assert f"{hook} in a way that shardwright does not know" in result.err
-    assert "Connecting" not in result.err
+    assert not (bare.directory / "ran").exists()
     assert (result.code, answering(bare)) == (1, [])
+
+
+def test_an_option_of_a_newer_pyinfra_does_not_stop_the_users_other_jobs(bare):
+    (bare.directory / "newer.py").write_text(
+        "import sys\nsys.argv.append('--new')\nexec(open('inventory.py').read())\n"
+    )
+    result = pyinfra(bare, "exec", "touch other-job", inventory="newer.py")
+    assert (result.code, (bare.directory / "other-job").exists()) == (0, True), result
+
+
+WITHOUT_CLICK = """\
+from pyinfra_cli.cli import cli
+import click, pyinfra, sys
+
+pyinfra.is_cli = True
+arguments = dict(cli.make_context("pyinfra", sys.argv[1:]).params)
+assert click.get_current_context(silent=True) is None
+cli.callback(**arguments)
+"""
+
+
+def test_pyinfra_without_a_context_of_click_previews_refuses_and_proves(running):
+    def run(*words):
+        return command(running, sys.executable, "-c", WITHOUT_CLICK, OWN, *words)
+
+    before = answering(running)
+    preview = run("teardown.py", "--data", "allow=stops-servers", "-y", "--dry")
+    assert (preview.code, answering(running)) == (0, before), preview
+    assert "stop" in preview.out
+    assert run("-y", "deploy.py", "--serial").code == 4
+    deploy = run("-y", "deploy.py")
+    assert (deploy.code, "proved" in deploy.out) == (0, True), deploy
 
 
 @pytest.mark.long

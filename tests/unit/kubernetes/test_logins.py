@@ -222,11 +222,11 @@ def test_no_spinner_overwrites_the_question_of_a_plugin(write):
     )
     program = """
 import pyinfra_cli, sys, gevent, gevent.event, pyinfra.progress
-from shardwright.frontends.pyinfra import spinner
+from shardwright.frontends.pyinfra import internals
 from shardwright.platforms.kubernetes.control import credential_plugin, kubeconfig
 from shardwright.report.terminal import progress_to
-spinner.PATIENCE, progress = 0.05, progress_to(sys.stderr)
-spinner.calm()
+internals.SPINNER_PATIENCE, progress = 0.05, progress_to(sys.stderr)
+internals.calm_spinner(credential_plugin.running.is_set)
 gevent.spawn(lambda: (credential_plugin.running.wait(), pyinfra.progress._print_spinner(gevent.event.Event(), [])))
 kubeconfig.login("", "")
 """

@@ -32,10 +32,10 @@ SPUN = """
 import gevent
 from gevent.event import Event
 from pyinfra import progress
-from shardwright.frontends.pyinfra import spinner
+from shardwright.frontends.pyinfra import internals
 
 progress.IS_TTY = True
-spinner.calm()
+internals.calm_spinner(lambda: False)
 stop = Event()
 gevent.spawn_later(0.01, stop.set)
 progress._print_spinner(stop, [])

@@ -7,7 +7,7 @@ Warnings, errors and the names of the user's own operations are always shown.
 
 from __future__ import annotations
 
-from pyinfra_cli.main import main  # first: it patches the standard library for gevent  # isort: skip
+from shardwright.frontends.pyinfra.program import run_pyinfra  # isort: skip
 
 import logging
 import os
@@ -39,4 +39,4 @@ if __name__ == "__main__":
         os.environ.setdefault("PYINFRA_PROGRESS", "off")
         logging.getLogger("pyinfra").addFilter(_Quiet())
     sys.argv[0] = "pyinfra"
-    main()
+    sys.exit(run_pyinfra())

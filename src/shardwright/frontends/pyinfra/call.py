@@ -26,6 +26,7 @@ from shardwright.app.run import Outcome, record_refusal, run
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError, PlanError, ShardwrightError, merged
 from shardwright.frontends.outcome_text import show_error, show_outcome
+from shardwright.frontends.pyinfra import internals
 from shardwright.frontends.pyinfra.command_line import CommandLine, spelling
 from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.frontends.pyinfra.inventory import login_errors
@@ -156,7 +157,7 @@ class Call:
         """Put the preview into pyinfra's table and JSON. It has asked the earlier hosts before there was one."""
         if self.state.check_for_changes:
             for host, detected in self._detected.items():
-                detected._maybe_is_change = self.failed or self._changes(host)
+                internals.set_detected_change(detected, changes=self.failed or self._changes(host))
 
     def _execute(self) -> None:
         self.executed = True

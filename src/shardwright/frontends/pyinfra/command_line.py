@@ -1,7 +1,7 @@
 """The program `pyinfra`: its flags, and how it ends. pyinfra's API has neither, and a run through it needs neither.
 
 pyinfra ends with its own table, and with 1 for every failure. shardwright's verdict must come last, and its exit code
-says what to do. So `CommandLine` waits for the end of click's context. Nothing of pyinfra is replaced for that.
+says what to do. So `CommandLine` prints its results after pyinfra has disconnected.
 """
 
 from __future__ import annotations
@@ -9,20 +9,18 @@ from __future__ import annotations
 import os
 import signal
 import sys
-import traceback
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from fnmatch import fnmatch
+from functools import cache
 from pathlib import Path
 from types import FrameType
-from typing import Any, ClassVar, NoReturn, TextIO
+from typing import ClassVar, NoReturn, TextIO
 
-import click
 import gevent
 import pyinfra
-from pyinfra.api import Inventory
+from pyinfra.api import Inventory, State
 from pyinfra.api.exceptions import PyinfraError
-from pyinfra.api.operation import OperationMeta
 from pyinfra.context import ctx_state
 
 from shardwright.app.run import interrupted
@@ -30,16 +28,14 @@ from shardwright.app.run_record import write_failure
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.frontends.outcome_text import show_error
-from shardwright.frontends.pyinfra import spinner
+from shardwright.frontends.pyinfra import internals
+from shardwright.frontends.pyinfra.flags import Flags, read_flags
 from shardwright.model.option_words import Wording, for_command_line, for_pyinfra
 from shardwright.model.run import Command
 from shardwright.model.wording import listed
+from shardwright.platforms.kubernetes.control import credential_plugin
 from shardwright.report.closed_pipe import outlive_readers
 from shardwright.report.output import echo, write
-
-FLAGS = ("inventory", "operations", "dry", "yes", "json_output", "limit", "exclude", "serial", "no_wait")
-"""The parameters of pyinfra's command that are read here."""
-_KEY = "shardwright"
 
 
 class Refused(PyinfraError):
@@ -51,7 +47,8 @@ class CommandLine:
     """One run of the program `pyinfra`.
 
     Attributes:
-        flags: its parameters, as click has parsed them.
+        flags: its arguments.
+        state: its state.
         endings: called in order when pyinfra has printed its last line. Each prints a result, and returns an exit code.
         working: whether a request or its preview is running.
         session: the session that a signal would interrupt; None between them.
@@ -64,7 +61,8 @@ class CommandLine:
 
     command: ClassVar[Command | None] = None
     """The verb, if `shardwright` has started pyinfra. It is for the record of a run that reaches no script."""
-    flags: Mapping[str, Any]
+    flags: Flags
+    state: State
     endings: list[Callable[[], int]] = field(default_factory=list)
     working: bool = False
     session: Session | None = None
@@ -79,12 +77,13 @@ class CommandLine:
     @property
     def dry(self) -> bool:
         """Whether pyinfra will run no operation. With ``--json``, it only does with ``-y``."""
-        return bool(self.flags["dry"] or (self.flags["json_output"] and not self.flags["yes"]))
+        switches = self.flags.switches
+        return "--dry" in switches or ("--json" in switches and self.state.check_for_changes)
 
     @property
     def runs_scripts(self) -> bool:
         """Whether pyinfra was given deploy scripts, and not one of its own commands."""
-        return all(word.endswith(".py") for word in self.flags["operations"])
+        return all(word.endswith(".py") for word in self.flags.operations)
 
     @property
     def calls_us(self) -> bool:
@@ -94,7 +93,7 @@ class CommandLine:
         """
         if CommandLine.command is not None:
             return True
-        words = self.flags["operations"]
+        words = self.flags.operations
         if not self.runs_scripts:
             return bool(words[0].startswith("shardwright."))
         return any(Path(word).is_file() and b"shardwright" in Path(word).read_bytes() for word in words)
@@ -102,12 +101,12 @@ class CommandLine:
     @property
     def is_limited(self) -> bool:
         """Whether hosts may be left out."""
-        return bool(self.flags["limit"] or self.flags["exclude"])
+        return bool(self.flags.limit or self.flags.exclude)
 
     @property
     def results(self) -> TextIO:
         """The stream for results. With ``--json``, standard output is pyinfra's."""
-        return sys.stderr if self.flags["json_output"] else sys.stdout
+        return sys.stderr if "--json" in self.flags.switches else sys.stdout
 
     def refuse(self, error: ShardwrightError) -> NoReturn:
         """End the run with this error. All hosts may report one; the first counts."""
@@ -123,7 +122,7 @@ class CommandLine:
         Raises:
             PlanError: ``option-refused``.
         """
-        if given := [f"--{name.replace('_', '-')}" for name in ("serial", "no_wait") if self.flags[name]]:
+        if given := [switch for switch in ("--serial", "--no-wait") if switch in self.flags.switches]:
             raise PlanError(
                 "option-refused",
                 f"{' and '.join(given)}: with this option, a failed host would not stop the others",
@@ -138,27 +137,26 @@ class CommandLine:
         """
         names = [host.name for host in inventory]
         hint = f"one of: {', '.join(names)}; several: --limit {names[0]} --limit {names[-1]}"
-        for option in ("limit", "exclude"):
-            for pattern in self.flags[option]:
+        for option, patterns in (("limit", self.flags.limit), ("exclude", self.flags.exclude)):
+            for pattern in patterns:
                 if pattern not in inventory.groups and not any(fnmatch(name, pattern) for name in names):
                     raise PlanError("limit-matches-nothing", f"--{option} {pattern} matches no host", hint=hint)
         if not any(map(inventory.state.is_host_in_limit, inventory)):
             raise PlanError("limit-matches-nothing", "--limit and --exclude leave no host", hint=hint)
 
-    def _end(self) -> None:
+    def _end(self, pending: BaseException | None) -> None:
         """Print the results, and exit with the highest of their codes; if that is 0, as pyinfra would."""
-        pending = sys.exception()
         if not self.endings and self._signal is None:
             return
         self._ending = True
-        self.aborted = self._signal is not None or isinstance(pending, click.ClickException)
+        self.aborted = self._signal is not None or isinstance(pending, Exception)
         own = 0
         unanswered = False
-        if isinstance(pending, click.ClickException):
-            own, cause = pending.exit_code, getattr(pending, "exception", None)
-            unanswered = _is_unanswered_prompt(cause)
+        if isinstance(pending, Exception):
+            own, cause = 1, internals.cause_of(pending)
+            unanswered = internals.is_unanswered_prompt(cause)
             if not unanswered and not (self.failed and isinstance(cause, PyinfraError | EOFError)):
-                pending.show()
+                internals.show(pending)
         code = max([ending() for ending in self.endings], default=0)
         if self._signal is not None:
             show_error(interrupted(self._signal.name), sys.stderr)
@@ -174,7 +172,7 @@ class CommandLine:
     def _show_failure_of_pyinfra(self) -> None:
         """Don't let "proved" be the last line of a run that fails."""
         if self.verdicts:
-            hosts = sorted(host.name for host in ctx_state.get().failed_hosts)  # type: ignore[no-untyped-call]
+            hosts = sorted(host.name for host in self.state.failed_hosts)
             place = f" on {listed(hosts, 3)}" if hosts else ""
             text = f"failed: pyinfra has failed{place}, see above ({'; '.join(self.verdicts)})"
             write(self.results, f"{text}\n")
@@ -185,6 +183,9 @@ class CommandLine:
             gevent.spawn(self._interrupt, signal.Signals(number))  # in a greenlet of its own, because it writes files
         elif not self._ending:
             self._signal = signal.Signals(number)
+            # Before it knows its hosts, pyinfra ends without calling `_end`.
+            if not self.state.initialised:
+                show_error(interrupted(self._signal.name), sys.stderr)
             raise SystemExit(128 + number)
 
     def _interrupt(self, number: signal.Signals) -> None:
@@ -201,59 +202,35 @@ class CommandLine:
         os._exit(128 + number)  # a normal exit would wait for threads that are still changing servers
 
 
+@cache
+def _running() -> CommandLine:
+    try:
+        flags = read_flags(sys.argv[1:])
+    except ValueError as error:
+        raise internals.Unsupported("reads its command line", str(error)) from None
+    line = CommandLine(flags, ctx_state.get())  # type: ignore[no-untyped-call]
+    internals.at_end(line._end)
+    internals.calm_spinner(credential_plugin.running.is_set)
+    outlive_readers()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, line._on_signal)
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as under nohup
+        signal.signal(signal.SIGHUP, line._on_signal)
+    return line
+
+
 def command_line() -> CommandLine | None:
     """The running program `pyinfra`; None if pyinfra runs through its API.
 
     Raises:
-        PyinfraError: this version of pyinfra lacks one of the private hooks that shardwright uses.
+        Unsupported: we can't tell what this run of pyinfra is asked to do, or when it ends.
     """
-    if not hasattr(OperationMeta, "_maybe_is_change"):
-        raise unsupported("detects changes")
-    if not pyinfra.is_cli:
-        return None
-    context = click.get_current_context(silent=True) or next(_contexts_of_main_greenlet(), None)
-    if context is None or not all(name in context.params for name in FLAGS):
-        raise unsupported("reads its command line")
-    if _KEY not in context.meta:
-        line = context.meta[_KEY] = CommandLine(context.params)
-        context.call_on_close(line._end)
-        outlive_readers()
-        spinner.calm()
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, line._on_signal)
-        if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as under nohup
-            signal.signal(signal.SIGHUP, line._on_signal)
-    known: CommandLine = context.meta[_KEY]
-    return known
+    return _running() if pyinfra.is_cli else None
 
 
 def spelling() -> Wording:
     """How messages spell options: as the program that the user has typed."""
     return for_pyinfra if CommandLine.command is None else for_command_line
-
-
-def unsupported(what: str) -> PyinfraError:
-    """The error for a version of pyinfra that lacks something which is not part of its API."""
-    return PyinfraError(
-        f"pyinfra {pyinfra.__version__} {what} in a way that shardwright does not know; "
-        "install the version that shardwright asks for: pip check"
-    )
-
-
-def _contexts_of_main_greenlet() -> Iterator[click.Context]:
-    """Click keeps its context for each thread, so for each greenlet; and pyinfra reads scripts in other greenlets."""
-    frame: FrameType | None = gevent.get_hub().parent.gr_frame
-    while frame is not None:
-        if isinstance(context := frame.f_locals.get("ctx"), click.Context):
-            yield context
-        frame = frame.f_back
-
-
-def _is_unanswered_prompt(error: object) -> bool:
-    """Whether pyinfra's own question has met the end of the input. An ssh connection may raise `EOFError`, too."""
-    if not isinstance(error, EOFError):
-        return False
-    return any(frame.f_code.co_name == "_do_confirm" for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
 def _shown(error: ShardwrightError) -> int:

@@ -14,12 +14,10 @@ from paramiko import Transport
 from pyinfra.api.command import StringCommand
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.api.host import Host
-from pyinfra.connectors.local import LocalConnector
-from pyinfra.connectors.ssh import SSHConnector
-from pyinfra.connectors.util import clear_askpass_cache
 
 from shardwright.app.hosts.hosts_over_ssh import keep_alive, login_data
 from shardwright.errors import ObservationError
+from shardwright.frontends.pyinfra import internals
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.secret import Secret
 from shardwright.platforms.hosts.bootstrap import COMMAND
@@ -85,12 +83,11 @@ class PyinfraConnections(SshConnections):
         return super().forward(host, endpoint, seconds)
 
     def reset(self, host: HostSpec) -> None:
-        """See `Connections.reset`. Later operations of the user need a new sftp session, and a new helper for sudo."""
+        """See `Connections.reset`."""
         super().reset(host)
         target = self._hosts.get(host.name)
-        if target is not None and isinstance(target.connector, SSHConnector):
-            clear_askpass_cache(target)
-            target.connector.disconnect()  # it only forgets the sftp session
+        if target is not None and internals.is_ssh(target):
+            internals.forget_sessions(target)
 
     def _root(self, host: HostSpec) -> Root:
         arguments = self._arguments.get(host.name, {})
@@ -100,21 +97,20 @@ class PyinfraConnections(SshConnections):
             return Root(variables=variables)
         password = arguments.get("_sudo_password")
         if target := self._hosts.get(host.name):
-            prompted = target.connector_data.get("prompted_sudo_password")
+            prompted = internals.typed_sudo_password(target)
             password = password or target.state.config.SUDO_PASSWORD or prompted
         return Root(True, Secret(_text(password)) if password else host.ssh.sudo_password, variables)
 
     def _is_local(self, host: HostSpec) -> bool:
         if host.name not in self._hosts:
             return super()._is_local(host)
-        return isinstance(self._hosts[host.name].connector, LocalConnector)
+        return internals.is_local(self._hosts[host.name])
 
     def _existing(self, host: HostSpec) -> Transport | None:
         if host.name not in self._hosts:
             return super()._existing(host)
         target = self._hosts[host.name]
-        connector: Any = target.connector
-        transport: Transport | None = connector.client.get_transport() if target.connected else None
+        transport: Transport | None = internals.ssh_client(target).get_transport() if target.connected else None
         if transport is None or not transport.is_authenticated():
             return None
         if transport is not self._current.get(host.name):
@@ -126,17 +122,13 @@ class PyinfraConnections(SshConnections):
         if host.name not in self._hosts:
             return super()._log_in(host)
         target = self._hosts[host.name]
-        connector: Any = target.connector
-        earlier = connector.client
         try:
             if target.connected:
-                self._replaced.append(earlier)
-                connector.connect()
+                self._replaced.append(internals.ssh_client(target))
+                internals.log_in_again(target)
             else:
                 target.connect(show_errors=False, raise_exceptions=True)
         except PyinfraError as error:
-            if target.connected:
-                connector.client = earlier
             raise ConnectionError(str(error)) from error
         transport = self._existing(host)
         if transport is None:
@@ -145,7 +137,7 @@ class PyinfraConnections(SshConnections):
 
     def _has_other_connector(self, host: HostSpec) -> bool:
         target = self._hosts.get(host.name)
-        return target is not None and not isinstance(target.connector, SSHConnector | LocalConnector)
+        return target is not None and not internals.is_ssh(target) and not internals.is_local(target)
 
     def _unsupported(self, host: HostSpec, action: str) -> ObservationError:
         connector = type(self._hosts[host.name].connector).__name__

@@ -1,21 +1,21 @@
 """`load_inventory`: pyinfra's inventory, made from the `cluster.yml` next to it. It holds the hosts' logins.
 
 pyinfra reads no deploy script if no host is left: after a mistyped inventory or limit, or if no login works. Only the
-functions here can turn that into an error with shardwright's code, because they run earlier. They need a private
-hook: pyinfra has no callback for the moment between its inventory and its first connection.
+functions here can turn that into an error with shardwright's code, because they run earlier.
 """
 
 from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from pyinfra import logger
 from pyinfra.api import BaseStateCallback, Host, State
 from pyinfra.context import ctx_state
 
@@ -31,7 +31,8 @@ from shardwright.app.run_options import check_names
 from shardwright.app.vanished_hosts import naming_vanished_hosts
 from shardwright.errors import ObservationError, Problem, ShardwrightError, SpecError, merged, unchanged
 from shardwright.frontends.outcome_text import show_error
-from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, spelling, unsupported
+from shardwright.frontends.pyinfra import internals
+from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, spelling
 from shardwright.frontends.pyinfra.connections import PyinfraConnections, ssh_data
 from shardwright.frontends.pyinfra.members import find_spec, is_left_out, load_cluster
 from shardwright.model.run import Command
@@ -72,15 +73,20 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
         inventory_file: a file beside the `cluster.yml`; or the spec itself, if its name ends with .yml or .yaml.
         nodes: on Kubernetes, whether the group has `kubernetes.nodes`. Otherwise it has only this machine.
     """
-    line, path = command_line(), Path(inventory_file)
-    passwords = line is None or (line.calls_us and not line.is_limited)
+    path = Path(inventory_file)
+    try:
+        line = command_line()
+        passwords = line is None or (line.calls_us and not line.is_limited)
+    except internals.Unsupported:
+        # The user's other jobs go on. A function of shardwright raises this again.
+        line, passwords = None, False
     try:
         with unchanged():
             if path.suffix in (".yml", ".yaml"):
-                spec = find_spec(path, line.flags["inventory"] if line is not None else None).resolve()
+                spec = find_spec(path, line.flags.inventory if line is not None else None).resolve()
             else:
                 spec = path.resolve().with_name("cluster.yml")
-            if line is not None and takes_hosts_from(spec, line.flags["inventory"]):
+            if line is not None and takes_hosts_from(spec, line.flags.inventory):
                 return {}
             with naming_vanished_hosts(spec, passwords=passwords):
                 loaded = environment.load(spec) if passwords else environment.read(spec, passwords=False)
@@ -99,7 +105,7 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
         if state not in _LOADED:
             _LOADED[state] = _Loaded(has_passwords=passwords)
             if line is not None:
-                _after_init(state, lambda: _check_early(state, line))
+                internals.after_init(state, lambda: _check_early(state, line))
         _LOADED[state].clusters.append((loaded, names))
     origin = {"shardwright_spec": str(loaded.path)}
     hosts = [(names[host.name], {"shardwright_host": host.name, **origin, **logins[host.name]}) for host in specs]
@@ -111,20 +117,25 @@ def refuse_others() -> None:
 
     pyinfra takes a mistyped path for a host name, finds no such host, does nothing, and exits with 0.
     """
-    line, state = command_line(), ctx_state.get()  # type: ignore[no-untyped-call]
+    state = ctx_state.get()  # type: ignore[no-untyped-call]
+    try:
+        line = command_line()
+    except internals.Unsupported as error:
+        logger.warning(f"the inventory is not checked: {error}")
+        return
 
     def check() -> None:
         assert line is not None
         try:
             if len(state.inventory) == 0:
-                raise _without_hosts(line.flags["inventory"])
+                raise _without_hosts(line.flags.inventory)
             if state not in _LOADED:
                 line.check_limits(state.inventory)
         except ShardwrightError as error:
             line.refuse(error)
 
     if line is not None and line.runs_scripts:
-        _after_init(state, check)
+        internals.after_init(state, check)
 
 
 def default_cluster(state: State, inventory_path: str | None) -> tuple[Environment, dict[str, Host]]:
@@ -199,19 +210,6 @@ def unclaimed_names(state: State) -> list[str]:
     inventory = state.inventory
     known = {*inventory.data, *(name for host in inventory for name in (*host.host_data, *host.group_data))}
     return [name for name in inventory.override_data if name not in known]
-
-
-def _after_init(state: State, then: Callable[[], None]) -> None:
-    """Call `then` when pyinfra knows its hosts and limits, before it connects."""
-    initialise = getattr(state, "init", None)
-    if not callable(initialise) or state.initialised:
-        raise unsupported("starts its state")
-
-    def init(*args: Any, **kwargs: Any) -> None:
-        initialise(*args, **kwargs)
-        then()
-
-    state.init = init  # type: ignore[method-assign]
 
 
 def _check_early(state: State, line: CommandLine) -> None:

@@ -13,12 +13,11 @@ from pyinfra.context import ctx_host
 
 from shardwright.app.front_end import Operations
 from shardwright.errors import ApplyError
+from shardwright.frontends.pyinfra import internals
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.spec.model import HostSpec
 
 Function = Callable[[], object]
-_OF_OPERATION = ("in_op", "current_op_hash", "current_op_global_arguments", "current_op_deploy_data")
-"""What pyinfra keeps on a host about the operation that it is in. It refuses to start another one there."""
 
 
 def nested_operations(functions: Mapping[Host, Function], members: Mapping[str, Host]) -> Operations | None:
@@ -37,11 +36,9 @@ def nested_operations(functions: Mapping[Host, Function], members: Mapping[str, 
 
 def _call(function: Function, host: Host, seconds: float) -> str:
     """Why the operations have failed; empty if they have not."""
-    outer = {name: getattr(host, name) for name in _OF_OPERATION}
-    host.in_op = False
     limit = gevent.Timeout(seconds)
     try:
-        with ctx_host.use(host), limit:
+        with internals.outside_operation(host), ctx_host.use(host), limit:
             function()
     except gevent.Timeout as timeout:
         if timeout is not limit:
@@ -51,9 +48,6 @@ def _call(function: Function, host: Host, seconds: float) -> str:
         return "an operation has failed; pyinfra's output is above"
     except Exception as error:  # the user's code may raise anything
         return f"the operations have raised {type(error).__name__}: {error}"
-    finally:
-        for name, value in outer.items():
-            setattr(host, name, value)
     return ""
 
 

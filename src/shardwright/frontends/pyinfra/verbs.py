@@ -31,7 +31,7 @@ from shardwright.app.run import record_refusal
 from shardwright.app.run_options import check_names
 from shardwright.app.verbs import VERBS
 from shardwright.errors import PlanError, ShardwrightError, unchanged
-from shardwright.frontends.pyinfra import global_arguments
+from shardwright.frontends.pyinfra import global_arguments, internals
 from shardwright.frontends.pyinfra.call import Call
 from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, spelling
 from shardwright.frontends.pyinfra.global_arguments import GlobalArguments
@@ -292,6 +292,7 @@ def _call(command: Command, spec: Spec, options: Mapping[str, object], arguments
     state, host = ctx_state.get(), ctx_host.get()  # type: ignore[no-untyped-call]
     if state is None or host is None:
         raise PyinfraError("call the functions of shardwright.deploys in a deploy script, or with add_deploy")
+    internals.check(host)
     line, known = command_line(), _CALLS.setdefault(state, _Calls())
     environment = None
     try:
@@ -345,12 +346,12 @@ def _skip(known: _Calls, call: Call) -> Result:
 def _load(known: _Calls, state: State, line: CommandLine | None, spec: Spec) -> tuple[Environment, dict[str, Host]]:
     if line is not None:
         line.began = True
-    inventory_path = line.flags["inventory"] if line is not None else None
+    inventory_path = line.flags.inventory if line is not None else None
     source: Spec = None
     if isinstance(spec, Mapping):
         source = dict(spec)
     elif spec is not None:
-        script = line.flags["operations"][state.current_op_file_number] if line and line.runs_scripts else None
+        script = line.flags.operations[state.current_op_file_number] if line and line.runs_scripts else None
         source = find_spec(Path(spec), script)
     for other, loaded in known.clusters:
         if other == source:
