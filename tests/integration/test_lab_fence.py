@@ -6,6 +6,7 @@ The machine is a network namespace. Its default route leads to a link that ends 
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT
 from tests.kit.lab import Lab
 from tests.kit.lab.common import TOOLS, install_missing, run
 from tests.kit.waiting import wait_for
@@ -85,6 +86,10 @@ class Machine:
     def python(self, *words: str) -> subprocess.Popen[str]:
         return self._start(*self._entry, sys.executable, "-uc", *words)
 
+    def run(self, *words) -> str:
+        done = run(*self._entry, *words, check=False)
+        return done.stdout + done.stderr
+
     def routes(self) -> list[str]:
         return [route["dst"] for route in json.loads(run(*self._entry, "ip", "-json", "route").stdout)]
 
@@ -139,3 +144,14 @@ def test_a_client_from_another_terminal_fails_on_this_machine(machine: Machine) 
 
     client.stdin.close()
     wait_for(lambda: machine.routes() == routes, "the routes of before")
+
+
+@pytest.mark.parametrize("verb", ["status", "deploy"])
+def test_a_command_for_the_labs_inventory_sends_nothing_when_the_lab_is_gone(machine, tmp_path, verb):
+    environment = shutil.copytree(ROOT / "inventories/lab", tmp_path / "lab")
+    spec = environment / "cluster.yml"
+    lines = [line for line in spec.read_text().splitlines() if not line.startswith("  key:")]
+    spec.write_text("\n".join(lines).replace("/var/cache/shardwright-lab", str(tmp_path)))
+    output = machine.run(f"SHARDWRIGHT_PASSWORD={CANARY}", "env", f"--chdir={tmp_path}", SHARDWRIGHT, verb, environment)
+    assert "labs/lab/ssh_config" in output
+    assert machine.packets_sent() == 0

@@ -278,6 +278,7 @@ class Lab:
         draft = self.known_hosts.with_suffix(".new")
         draft.write_text("".join(lines))
         draft.rename(self.known_hosts)
+        (self.home / "ssh_config").touch()  # inventories/lab connects only while this exists
 
 
 def _answers(machine: Machine) -> bool:
