@@ -156,4 +156,4 @@ def test_a_host_repairs_itself_if_the_drill_is_killed(local: Local, tmp_path: Pa
     wait_for(lambda: not up(port), limit=8)
     wait_for(lambda: up(port))
     places = (tmp_path, Path("/run"))
-    wait_for(lambda: not any([*place.glob(f"shardwright-drill-*-{local.name}")] for place in places))
+    wait_for(lambda: not any([*place.glob(f"shardwright-drill-*-{local.name}*")] for place in places))

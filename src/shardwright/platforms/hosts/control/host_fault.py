@@ -115,8 +115,12 @@ def drill_script(verb: str, blueprint: Blueprint, spec: ClusterSpec, target: Dri
     ports = sorted({port for at in places.values() for port in (at.port, at.bus_port, at.tls_port) if port})
     if (watchers := blueprint.needs.watchers) is not None:
         ports += sorted({at.port + watchers.port_offset for at in places.values()})
+    name = blueprint.cluster
+    # Local clusters may share a name, but no port. Other kinds of drills need root, and a deploy finds them by the name.
+    if target.kind is DrillKind.PROCESS:
+        name += f".{ports[0]}"
     values = {
-        "SW_NAME": blueprint.cluster,
+        "SW_NAME": name,
         "SW_KIND": target.kind.value,
         "SW_SECONDS": str(seconds),
         "SW_PORTS": " ".join(map(str, ports)),
