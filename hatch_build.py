@@ -29,6 +29,7 @@ ROOT = Path(__file__).parent
 sys.path.insert(0, str(ROOT / "src"))
 
 from shardwright.errors import ShardwrightError, SpecError
+from shardwright.platforms.hosts.bundle.apt import KEYRING
 from shardwright.platforms.hosts.bundle.archive import verify_bundle
 from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 from shardwright.platforms.hosts.bundle.lookup import ENGINE
@@ -40,6 +41,8 @@ MIRROR = "SHARDWRIGHT_DEBIAN_MIRROR"
 """Variable with the URLs to use instead of `ARCHIVES`, separated by blanks."""
 ARCH = "SHARDWRIGHT_ENGINE_ARCH"
 """Variable with the architecture of the hosts, or ``none``."""
+UNLOCKED = "SHARDWRIGHT_ENGINE_UNLOCKED"
+"""Variable that allows Debian's current packages if the locked ones are gone. For the demo and the tests."""
 SECONDS = 20
 WAYS_OUT = (
     f"set {MIRROR} to a mirror that has these packages, or {ARCH}=none for a package without the engine; "
@@ -76,8 +79,9 @@ class EngineHook(BuildHookInterface[Any]):
         archive = ENGINE if in_checkout else scratch / ENGINE.name
         try:
             if not is_made_of(archive, lock["packages"][arch]):
-                request = BuildRequest(arch=arch, allocator=lock["allocator"])
-                build_bundle(archive, request, LockedPackages(lock, arch, scratch, mirrors or ARCHIVES))
+                locked = build_engine(archive, lock, arch, scratch, mirrors or ARCHIVES)
+                if not locked:
+                    self.app.display_warning("the locked packages are gone: the engine has Debian's current ones")
         except (NotDownloaded, ShardwrightError) as error:
             unreachable = isinstance(error, NotDownloaded) and not error.altered
             if chosen or mirrors or not unreachable:
@@ -99,6 +103,24 @@ class EngineHook(BuildHookInterface[Any]):
 
     def _warn(self, reason: str) -> None:
         self.app.display_warning(f"shardwright is built WITHOUT its bundled engine: {reason}")
+
+
+def build_engine(archive: Path, lock: dict[str, Any], arch: str, scratch: Path, mirrors: Sequence[str]) -> bool:
+    """Write the bundle. Returns whether it is made of the locked packages."""
+    try:
+        request = BuildRequest(arch=arch, allocator=lock["allocator"])
+        build_bundle(archive, request, LockedPackages(lock, arch, scratch, mirrors))
+    except NotDownloaded as missing:
+        # An archive that alters files gets no second chance.
+        if missing.altered or not os.environ.get(UNLOCKED):
+            raise
+        try:
+            build_bundle(archive, BuildRequest(suite=lock["suite"], arch=arch, mirror=mirrors[0], keyring=KEYRING))
+        except ShardwrightError as error:
+            text = f"{missing}; nor the current packages: {error.message} ({error.hint})"
+            raise NotDownloaded(text, altered=False) from None
+        return False
+    return True
 
 
 def is_made_of(archive: Path, packages: dict[str, str]) -> bool:
@@ -131,7 +153,7 @@ class LockedPackages:
 
     def origin(self, package: str, _version: str) -> tuple[str, str]:
         """The suite, and the sha256 of the lock."""
-        return self._suite, self._files[package][1]
+        return f"Debian {self._suite}", self._files[package][1]
 
     def signatures(self) -> tuple[()]:
         """None: the lock vouches for the packages."""

@@ -27,7 +27,7 @@ def build_sdist(out: Path, scratch: Path) -> Path:
 def build_wheel(source: Path, arch: str, out: Path) -> Path:
     """Write the wheel with the engine for `arch`. The engine has its own libc, so it runs on any Linux."""
     build = (sys.executable, "-m", "hatchling", "build", "--target=wheel", f"--directory={out}")
-    run(*build, cwd=source, SHARDWRIGHT_ENGINE_ARCH=arch, PYTHONDONTWRITEBYTECODE="1")
+    run(*build, cwd=source, SHARDWRIGHT_ENGINE_ARCH=arch, SHARDWRIGHT_ENGINE_UNLOCKED="", PYTHONDONTWRITEBYTECODE="1")
     (wheel,) = out.glob("*-any.whl")
     tag = f"--platform-tag=manylinux_2_17_{arch}.musllinux_1_1_{arch}"
     name = run(sys.executable, "-m", "wheel", "tags", "--remove", tag, wheel)

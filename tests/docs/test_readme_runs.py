@@ -84,6 +84,7 @@ class Checkout:
 def lasting(text: str) -> list[str]:
     """What is the same in every run: no durations, counts of steps or hashes; of the progress, only the ends of phases."""
     kept = [line for line in text.splitlines() if not line.startswith("[") or line.endswith(": done")]
+    kept = [line for line in kept if "[version-insecure]" not in line]  # an unlocked engine may have the fixes
     return [re.sub(r" *\d+\.\d s|\d+ cluster steps|-[0-9a-f]{8}\b", "...", line) for line in kept]
 
 

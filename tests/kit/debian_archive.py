@@ -36,7 +36,9 @@ class Archive:
         program(*self._gpg, "--passphrase", "", "--quick-generate-key", "archive", "ed25519", "sign", "never")
         self.keyring.write_bytes(program(*self._gpg, "--export"))
 
-    def package(self, name: str, version: str, files: Mapping[str, Path | str], arch: str = OWN) -> str:
+    def package(
+        self, name: str, version: str, files: Mapping[str, Path | str], arch: str = OWN, depends: str = ""
+    ) -> str:
         """Add a package to the pool, and return its entry for a list. A text among `files` is the target of a link.
 
         Programs for another architecture only claim to be: they can be packed, but not run.
@@ -44,6 +46,7 @@ class Archive:
         fields = (
             f"Package: {name}\nVersion: {version}\nArchitecture: {ARCHES[arch][0]}\nMaintainer: x\nDescription: x\n"
         )
+        fields += f"Depends: {depends}\n" if depends else ""
         deb = self.root / f"{name}_{version}_{arch}.deb"
         with tempfile.TemporaryDirectory() as directory:
             texts = {"DEBIAN/control": fields, f"usr/share/doc/{name}/copyright": "for tests"}
@@ -61,13 +64,15 @@ class Archive:
         digest = hashlib.sha256(deb.read_bytes()).hexdigest()
         return f"{fields}Filename: {deb.name}\nSize: {deb.stat().st_size}\nSHA256: {digest}\n"
 
-    def valkey(self, version: str, server: Path, libraries: Mapping[str, Path], arch: str = OWN) -> list[str]:
+    def valkey(
+        self, version: str, server: Path, libraries: Mapping[str, Path], arch: str = OWN, depends: str = ""
+    ) -> list[str]:
         """Add the two packages of Valkey, with any program as the server."""
         tools: dict[str, Path | str] = {f"usr/bin/valkey-{tool}": "valkey-server" for tool in TOOLS}
         tools |= {f"usr/lib/{name}": path for name, path in libraries.items()}
         return [
             self.package("valkey-server", version, {"usr/bin/valkey-server": server}, arch),
-            self.package("valkey-tools", version, tools, arch),
+            self.package("valkey-tools", version, tools, arch, depends),
         ]
 
     def publish(self, suite: str, entries: Sequence[str], until: int = 2999) -> None:
@@ -81,10 +86,24 @@ class Archive:
                 (home / path).parent.mkdir(parents=True)
                 (home / path).write_bytes(listed)
             (home / "Release").write_text(
-                f"Suite: {name}\nCodename: {name}\nDate: Sat, 01 Jan 2000 00:00:00 UTC\n"
+                f"Suite: {name}\nCodename: {name}\nVersion: 13.2\nDate: Sat, 01 Jan 2000 00:00:00 UTC\n"
                 f"Valid-Until: Mon, 01 Jan {until} 00:00:00 UTC\nComponents: main\nSHA256:\n{sums}"
             )
             program(*self._gpg, "--output", home / "InRelease", "--clearsign", home / "Release")
+
+    def publish_flat(self, entries: Sequence[str]) -> None:
+        """Write and sign a list as Valkey's makers do: in a directory named after the architecture."""
+        listed, home = "\n".join(entries).encode(), self.root / ARCHES[OWN][0]
+        home.mkdir()
+        (home / "Packages").write_bytes(listed)
+        sums = f" {hashlib.sha256(listed).hexdigest()} {len(listed)} Packages"
+        (home / "Release").write_text(f"Archive: stable\nDate: Sat, 01 Jan 2000 00:00:00 +0000\nSHA256:\n{sums}\n")
+        program(*self._gpg, "--output", home / "InRelease", "--clearsign", home / "Release")
+
+    @property
+    def fingerprint(self) -> str:
+        """Of the archive's key, as gpg prints it."""
+        return re.findall(r"fpr:+(\w+)", program(*self._gpg, "--with-colons", "--list-keys").decode())[0]
 
     def mirror_without_packages(self, directory: Path) -> Path:
         """A mirror that has only the lists yet."""

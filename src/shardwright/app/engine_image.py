@@ -17,7 +17,7 @@ from pathlib import Path
 from shardwright.errors import ApplyError, PlanError
 from shardwright.platforms.hosts.bundle.archive import read_bundle, read_manifest
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.platforms.hosts.bundle.manifest import SHELL, Manifest
+from shardwright.platforms.hosts.bundle.manifest import SHELL, VALKEY_REPOSITORY, Manifest
 from shardwright.platforms.kubernetes.bundled_image import EngineFiles, engine_image, image_name, own_shell
 from shardwright.platforms.kubernetes.control.image_libraries import surroundings
 from shardwright.platforms.kubernetes.nodes import NodeImage
@@ -86,7 +86,10 @@ def _manifests(bundles: Bundles) -> list[Manifest]:
 def _build_command(like: Manifest) -> str:
     """The command that builds the same engine with a shell, without `--arch`."""
     origins = (one.origin for one in like.packages if one.name.startswith(like.product))
-    suite = next(origins, "stable").split()[-1].removesuffix("-security").removesuffix("-updates")
+    origin = next(origins, "stable")
+    if origin == VALKEY_REPOSITORY:
+        return f"shardwright bundle build --version {like.version} --repository valkey --with-shell"
+    suite = origin.split()[-1].removesuffix("-security").removesuffix("-updates")
     product = " --product redis" if like.product == "redis" else ""
     return f"shardwright bundle build --version {like.version} --suite {suite} --with-shell" + product
 

@@ -21,6 +21,11 @@ def bundle() -> None:
 @bundle.command("build")
 @click.option("--product", type=click.Choice(["redis", "valkey"]), default="valkey", show_default=True)
 @click.option("--suite", help="Debian suite. Default: the newest stable one that has the product.")
+@click.option(
+    "--repository",
+    metavar="valkey|URL",
+    help="Take Valkey from its makers, or from a mirror of their site. Needs one series in --version.",
+)
 @click.option("--version", help="Version range. Default: what the suite has.")
 @click.option("--arch", help="x86_64 or aarch64. Default: this machine's.")
 @click.option("--with-shell", is_flag=True, help="Add busybox, for Kubernetes nodes with another architecture.")
@@ -41,7 +46,7 @@ def bundle() -> None:
 )
 @exits_with_code
 def bundle_build(**options: Any) -> None:
-    """Build a bundle from Debian's signed packages, with TLS and jemalloc."""
+    """Build a bundle from signed packages, with TLS and jemalloc."""
     from shardwright.model.option_words import ENVIRONMENT
     from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 

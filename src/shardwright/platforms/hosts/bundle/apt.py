@@ -80,7 +80,7 @@ class Apt:
         """The suite that has this version of a package, and its sha256 according to the signed lists."""
         rows = self._run("apt-cache", "madison", package).stdout.splitlines()
         place = next((r.split("|")[2].split()[1] for r in rows if r.split("|")[1].strip() == version), self.suite)
-        return place.split("/")[0], self.fields(package, version).get("SHA256", "")
+        return f"Debian {place.split('/')[0]}", self.fields(package, version).get("SHA256", "")
 
     def fields(self, package: str, version: str) -> Mapping[str, str]:
         """The fields of a package in the signed lists, such as ``Filename`` and ``SHA256``; empty if it is unlisted."""
@@ -107,6 +107,13 @@ class Apt:
         files = sorted((self.root / "state/lists").glob("*_InRelease"))
         return tuple(self._signature(file) for file in files)
 
+    def release_number(self) -> str:
+        """The suite's major version, such as ``13``; empty for one that is not released."""
+        for file in (self.root / "state/lists").glob(f"*_{self.suites[0][1]}_InRelease"):
+            fields = HeaderParser().parsestr(_signed_text(file.read_text("utf-8")))
+            return fields.get("Version", "").partition(".")[0]
+        return ""
+
     def _signature(self, file: Path) -> Signature:
         data = file.read_bytes()
         fields = HeaderParser().parsestr(_signed_text(data.decode()))
@@ -128,7 +135,8 @@ class Apt:
         (self.root / "state/status").touch()
         options = f"signed-by={self.keyring} arch={DEB_ARCH[self.arch]}"
         options += " check-valid-until=no" if self.allow_expired else ""
-        lines = [f"deb [{options}] {uri} {suite} main" for uri, suite in self.suites]
+        component = "" if self.suite.endswith("/") else "main"
+        lines = [f"deb [{options}] {uri} {suite} {component}" for uri, suite in self.suites]
         (self.root / "sources.list").write_text("\n".join(lines) + "\n")
         settings = {
             "Dir::State": self.root / "state",
@@ -208,6 +216,8 @@ def _suites(suite: str, mirrors: Mirrors) -> tuple[tuple[str, str], ...]:
 
     These are the suite, its updates and security fixes, and for backports the suite that they extend.
     """
+    if suite.endswith("/"):  # a flat repository
+        return ((mirrors.main, suite),)
     base = suite.removesuffix("-backports")
     found = [(mirrors.main, base)]
     if base not in ("sid", "unstable", "experimental"):

@@ -31,7 +31,15 @@ from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bundle.apt import DEB_ARCH, KEYRING, Apt, Mirrors, own_mirrors
 from shardwright.platforms.hosts.bundle.archive import describe, sha256_of, verify_bundle, write_bundle
 from shardwright.platforms.hosts.bundle.elf import Elf, is_elf, read_elf
-from shardwright.platforms.hosts.bundle.manifest import SHELL, Interpreter, Manifest, Signature, SourcePackage
+from shardwright.platforms.hosts.bundle.manifest import (
+    SHELL,
+    VALKEY_REPOSITORY,
+    Interpreter,
+    Manifest,
+    Signature,
+    SourcePackage,
+)
+from shardwright.platforms.hosts.bundle.valkey_repository import ValkeyPackages, open_repository
 
 DEFAULT_SUITES = ("stable", "stable-backports")
 """The suites to try, in this order. The first one that has a fitting version is used."""
@@ -62,6 +70,7 @@ class BuildRequest:
         with_shell: add busybox, which a container image needs.
         allocator: what the server reported on a machine that could run it. With it, a machine that can't run the
             server builds the same bundle.
+        repository: ``valkey`` or the URL of a mirror of it, to take the server from its makers. `suite` has the libraries.
     """
 
     product: str = "valkey"
@@ -75,6 +84,7 @@ class BuildRequest:
     allow_expired: bool = False
     with_shell: bool = False
     allocator: str = ""
+    repository: str | None = None
 
     @property
     def mirrors(self) -> Mirrors:
@@ -90,7 +100,7 @@ class Packages(Protocol):
         ...
 
     def origin(self, package: str, version: str) -> tuple[str, str]:
-        """The suite that has this version of a package, and its expected sha256."""
+        """Where this version of a package comes from, such as ``Debian trixie``, and its expected sha256."""
         ...
 
     def signatures(self) -> Sequence[Signature]:
@@ -115,6 +125,9 @@ def build_bundle(output: Path, request: BuildRequest, packages: Packages | None 
     """
     if request.product not in ("valkey", "redis"):
         raise ApplyError("bundle-product", f"product {request.product}", hint="valkey or redis")
+    if request.repository and request.product != "valkey":
+        text = f"--repository has only Valkey, but the product is {request.product}"
+        raise ApplyError("bundle-product", text, hint="leave out --repository or --product")
     if request.arch not in DEB_ARCH:
         raise ApplyError("bundle-arch", f"architecture {request.arch}", hint=f"one of {', '.join(DEB_ARCH)}")
     with tempfile.TemporaryDirectory(prefix="shardwright-bundle-") as directory:
@@ -174,26 +187,31 @@ class _Build:
         self._check_length(loader, min(i.size for i in interpreters))
         return self._manifest(packages, contents, interpreters, links, loader, used), contents
 
-    def _chosen(self) -> tuple[Apt, tuple[str, ...]]:
+    def _chosen(self) -> tuple[Packages, tuple[str, ...]]:
         """The apt for the first suite that has a fitting version, and the packages to download from it."""
         request = self.request
         mirrors = request.mirrors
         wanted = VersionRange.parse(request.version)
         seen = []
-        for suite in (request.suite,) if request.suite else DEFAULT_SUITES:
+        default_suites = DEFAULT_SUITES[:1] if request.repository else DEFAULT_SUITES
+        for suite in (request.suite,) if request.suite else default_suites:
             root = self.directory / "apt" / suite
             root.mkdir(parents=True)
             apt = Apt(root, mirrors, suite, request.arch, request.keyring, request.allow_expired)
-            apt.update()
-            offered = apt.versions(self.engine.server)
+            source: Apt | ValkeyPackages = apt
+            if request.repository:
+                source = open_repository(request.repository, wanted, apt)
+            else:
+                apt.update()
+            offered = source.versions(self.engine.server)
             for version in offered:
                 if wanted.contains(Version.parse(version)):
-                    return apt, (f"{self.engine.server}={version}", f"{request.product}-tools={version}")
-            seen.append(f"{suite} has {', '.join(offered) or 'none'}")
+                    return source, (f"{self.engine.server}={version}", f"{request.product}-tools={version}")
+            seen.append(f"{VALKEY_REPOSITORY if request.repository else suite} has {', '.join(offered) or 'none'}")
         raise ApplyError(
             "bundle-no-version",
             f"no {self.engine.title} {wanted} for {request.arch}: {'; '.join(seen)}",
-            hint="another --suite (sid has the newest) or --version",
+            hint="another --version" if request.repository else "another --suite (sid has the newest) or --version",
         )
 
     def _unpack(self, path: Path) -> _Deb:
@@ -354,12 +372,12 @@ class _Build:
 
     def _source(self, packages: Packages, deb: _Deb) -> SourcePackage:
         """A package with its hash, which is compared with the signed lists once more."""
-        suite, promised = packages.origin(deb.name, deb.version)
+        origin, promised = packages.origin(deb.name, deb.version)
         sha = sha256_of(deb.path)
         if sha != promised:
             found = f"{deb.name} {deb.version}: sha256 {sha}, the signed list says {promised or 'nothing'}"
             raise ApplyError("bundle-unsigned", found, hint="another --mirror")
-        return SourcePackage(deb.name, deb.version, sha, f"Debian {suite}")
+        return SourcePackage(deb.name, deb.version, sha, origin)
 
     def _said(self, contents: dict[str, bytes], loader: str) -> tuple[str, str, bool]:
         """The server's version and allocator, and whether the server was run to find them out.

@@ -16,6 +16,8 @@ from shardwright.errors import Problem, SpecError
 
 FORMAT = 1
 MANIFEST = "manifest.json"
+VALKEY_REPOSITORY = "Valkey's repository"
+"""The origin of a package from Valkey's makers."""
 SHELL = "bin/busybox"
 """Only bundles for container images have it."""
 _T = TypeVar("_T")
