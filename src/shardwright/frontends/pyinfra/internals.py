@@ -19,6 +19,8 @@ from pyinfra.api import Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.api.operation import OperationMeta
 
+from shardwright.report.output import echo
+
 SPINNER_PATIENCE = 2.0
 """Seconds until pyinfra's spinner appears, and between two redraws."""
 _OF_OPERATION = ("in_op", "current_op_hash", "current_op_global_arguments", "current_op_deploy_data")
@@ -108,7 +110,7 @@ def show(error: Exception) -> None:
     if hasattr(error, "show"):
         error.show()
     else:
-        traceback.print_exception(error)
+        echo("".join(traceback.format_exception(error)), err=True)
 
 
 def is_unanswered_prompt(error: BaseException) -> bool:

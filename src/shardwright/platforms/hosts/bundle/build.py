@@ -127,7 +127,7 @@ def build_bundle(output: Path, request: BuildRequest, packages: Packages | None 
         raise ApplyError("bundle-product", f"product {request.product}", hint="valkey or redis")
     if request.repository and request.product != "valkey":
         text = f"--repository has only Valkey, but the product is {request.product}"
-        raise ApplyError("bundle-product", text, hint="leave out --repository or --product")
+        raise ApplyError("bundle-product", text, hint="take Redis from Debian, without that option")
     if request.arch not in DEB_ARCH:
         raise ApplyError("bundle-arch", f"architecture {request.arch}", hint=f"one of {', '.join(DEB_ARCH)}")
     with tempfile.TemporaryDirectory(prefix="shardwright-bundle-") as directory:
