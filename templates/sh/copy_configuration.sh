@@ -3,15 +3,15 @@
 # that the program wrote into the last copy. Sentinels write passwords without quotes, but need quotes to read them.
 copy_configuration() { # DIRECTIVES: what those lines begin with; sets conf to the copy
     copied=$data/started.conf
-    {
+    lines=$(
         [ ! -f "$copied" ] || learned_lines "$1"
-        cat "$conf"
+        cat "$conf" || exit 1
         [ ! -f "$copied" ] || awk '
             sub(/^sentinel sentinel-pass /, "") && FILENAME == ARGV[1] { password = $0 }
             sub(/^sentinel sentinel-user /, "") && FILENAME == ARGV[1] { user = $0 }
             /^sentinel monitor / && user != "" { print "sentinel auth-user", $3, user }
             /^sentinel monitor / && password != "" { print "sentinel auth-pass", $3, password }' "$conf" "$copied"
-    } >"$copied.new" && mv -f "$copied.new" "$copied" || exit 1
+    ) && write_file "$copied" "$lines" || exit 1
     conf=$copied
 }
 

@@ -1,61 +1,24 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # --- what a data directory holds -------------------------------------------------------------------------------------------
 
-# The guard uses these functions, and so does a run that compares the copies of a shard. They run as the user of the server, and
-# need `data` (its directory) and `server` (its program).
-
-# The fields at the beginning of a snapshot: opcode 250, name, value. Each is a length and bytes, or a number.
-# Prints time and replication offset; the replication ID; the stream's database, and where its bytes begin and end; the next opcode.
-read_snapshot() {
-    awk '
-        BEGIN { for (n = 1; n < 256; n++) char[n] = sprintf("%c", n) }
-        { for (n = 1; n <= NF; n++) byte[++count] = $n }
-        function text(   size, kind, value, n) {
-            kind = byte[++at]
-            if (kind >= 192) {
-                size = kind == 192 ? 1 : kind == 193 ? 2 : 4
-                for (n = size; n >= 1; n--) value = value * 256 + byte[at + n]
-                at += size
-                return value
-            }
-            size = kind % 64
-            if (kind >= 64) size = size * 256 + byte[++at]
-            for (n = 1; n <= size; n++) value = value char[byte[++at]]
-            return value
-        }
-        END {
-            at = 9
-            while (byte[++at] == 250 && at < count) { name = text(); begin[name] = at + 1; field[name] = text(); end[name] = at }
-            printf "%.0f %.0f\n%s\n", field["ctime"], field["repl-offset"], field["repl-id"]
-            printf "%d %d %d\n", field["repl-stream-db"], begin["repl-stream-db"], end["repl-stream-db"]
-            print byte[at]
-        }'
-}
-
-snapshot_start() { head -c 1024 "$1" | od -An -v -tu1 | read_snapshot; }
+# The guard uses these functions, and so does a run that compares the copies of a shard. They run as the user of the server.
+# DATA is its directory, APPENDONLY what `start_appendonly` prints.
 
 modified() { # FILE: seconds since 1970, with a fraction if stat knows one
     stat -c '%Y %y' "$1" | sed 's/ [^.]*\(\.[0-9]*\).*/\1/; s/ .*//'
 }
 
 # Prints what the data files say about the age of their data. `server/disk_facts.py` reads these lines, also from stored copies.
-#   aof TIME BYTES SHA256 NEXT PART  the newest part of the append-only file, and its last 4 KiB; the first opcode of its base
+#   aof TIME BYTES SHA256 NEXT PART  the part of the append-only file with the last write, and its last 4 KiB; the first opcode
+#                                    of its base. Only if the server would load that file.
+#   stale                            that file is older than the last full copy
 #   rdb TIME NEXT BEGUN OFFSET ID    the snapshot: when it was finished, its first opcode, when it was begun, and its position
 #   crashed, unsynced, replica       it has not ended in order; it was held; it starts as a replica
 #   follows HOST PORT                its primary, with Sentinels
-data_facts() (
-    cd "$data" || exit 1
+data_facts() ( # DATA APPENDONLY
+    cd "$1" || exit 1
     echo 'format 1'
-    last=appendonly.aof base=''
-    if [ -s appendonlydir/appendonly.aof.manifest ]; then
-        last=$(awk '$6 == "b" || $6 == "i" { name = $2 } END { print "appendonlydir/" name }' appendonlydir/appendonly.aof.manifest)
-        base=$(awk '$6 == "b" { print "appendonlydir/" $2 }' appendonlydir/appendonly.aof.manifest)
-    fi
-    if [ -f "$last" ] && { [ -s "$last" ] || [ -s "$base" ]; }; then
-        sum=$(tail -c 4096 "$last" | sha256sum) next=255
-        [ ! -s "$base" ] || next=$(snapshot_start "$base" | sed -n 4p)
-        echo "aof $(modified "$last") $(stat -c %s "$last") ${sum%% *} ${next:-0} ${last##*/}"
-    fi
+    [ "$2" != yes ] || aof_facts
     if [ -s dump.rdb ]; then
         echo "rdb $(modified dump.rdb) $(snapshot_start dump.rdb | awk '{ line[NR] = $0 } END { print line[4] + 0, line[1], line[2] }')"
     fi
@@ -65,43 +28,43 @@ data_facts() (
     [ ! -f started.conf ] || awk 'tolower($1) ~ /^(replicaof|slaveof)$/ { last = "follows " $2 " " $3 } END { if (last) print last }' started.conf
 )
 
-# Prints why the server could not load its data, in the words of its own checker; nothing if it could, or if that is not known.
-# Valkey 9 takes its own base file for damaged if a manifest lists it. So that is checked as a snapshot, and the rest without it.
-data_damage() (
-    cd "$data" || exit 0
-    list=appendonlydir/appendonly.aof.manifest snapshot=dump.rdb
-    if [ "${appendonly-}" = no ]; then # the guard knows that the server ignores such a file
-        list=''
-    elif [ -s "$list" ]; then
-        parts=$(awk '$1 == "file" && $5 == "type" && $6 != "h" { print "appendonlydir/" $2 }' "$list")
-        [ -n "$parts" ] || exec echo "$list names no files"
-        for part in $parts; do [ -f "$part" ] || exec echo "$part is missing"; done
-        snapshot=$(printf '%s\n' "$parts" | grep '\.rdb$')
-    else
-        for part in appendonlydir/appendonly.aof.*; do [ ! -s "$part" ] || exec echo "$list is missing"; done
-    fi
-    command -v "$server" >/dev/null && links=$(mktemp -d) || exit 0
-    {
-        [ ! -s "$snapshot" ] || check_file rdb "$snapshot" "$snapshot" "$links"
-        if [ -s "$list" ] && grep -v '\.rdb ' "$list" >"$links/parts.manifest"; then
-            ln -s "$data"/appendonlydir/*.aof "$links" && check_file aof "$links/parts.manifest" appendonlydir "$links"
-        fi
-    } | head -n 1
-    rm -rf "$links"
-)
-
-# The server is its checker if its name says so. It drops a last command that was cut short, so that is no damage.
-check_file() { # rdb|aof FILE NAME SCRATCH-DIRECTORY
-    checker=$4/valkey-check-$1.redis-check-$1
-    ln -s "$(command -v "$server")" "$checker" && timeout 150 "$checker" "$2" 2>&1 </dev/null | awk -v name="$3" '
-        found != "" { next }
-        failed { sub(/^\[offset [0-9]*\] /, ""); found = $0 }
-        /RDB ERROR DETECTED/ { failed = 1 }
-        / format error$|Expected prefix|Invalid AOF manifest/ { sub(/^0x *[0-9a-f]*: /, ""); found = $0 }
-        / Expected .r.n/ { garbled = 1 }
-        /^AOF analyzed/ && substr($NF, 6) + 0 > (garbled ? 1024 : 1048576) { found = "its last " substr($NF, 6) " bytes can not be read" }
-        END { if (found != "") print substr(name ": " found, 1, 200) }'
+aof_facts() { # in the data directory. Zeros at the end of a file are no writes.
+    last='' bytes=0 base=''
+    for part in $(aof_files .); do
+        [ -f "$part" ] || continue
+        case $part in
+        *.incr.aof) size=$(content_size "$part") ;;
+        *) size=$(stat -c %s "$part") base=$part ;;
+        esac
+        if [ "$size" -gt 0 ] || [ "$bytes" = 0 ] || [ "$last" = "$base" ]; then last=$part bytes=$size; fi
+    done
+    [ "$bytes" -gt 0 ] || [ -s "$base" ] || return 0
+    length=$((bytes < 4096 ? bytes : 4096)) next=255
+    sum=$(tail -c "+$((bytes - length + 1))" "$last" 2>/dev/null | head -c "$length" | sha256sum)
+    [ ! -s "$base" ] || next=$(snapshot_start "$base" | sed -n 4p)
+    echo "aof $(modified "$last") $bytes ${sum%% *} $next ${last##*/}"
+    ! aof_is_stale . || echo stale
 }
+
+# After a normal end, the guard notes which files the server has left. While they stay so, a run need not read them.
+seal_files() { write_file "$1/.shardwright-sealed" "$(list_files "$1")"; } # DATA
+
+list_files() (cd "$1" && stat -c '%s %i %Y %n' dump.rdb appendonly.aof appendonlydir/* 2>/dev/null) # DATA
+
+needs_reading() { # DATA. Up to 16 MiB take no time, so they are always read.
+    [ ! -e "$1/.shardwright-running" ] && [ "$(list_files "$1")" = "$(cat "$1/.shardwright-sealed" 2>/dev/null)" ] || return 0
+    list_files "$1" | awk '{ bytes += $1 } END { exit (bytes > 16777216) }'
+}
+
+# If nodes.conf is empty or all zeros, prints the copy that `watch_nodes` has kept current until the server crashed.
+synced_nodes() { # DATA
+    [ -f "$1/nodes.conf" ] && [ -f "$1/.shardwright-nodes" ] && [ -f "$1/.shardwright-running" ] || return 1
+    # shellcheck disable=SC2016  # expanded by the inner shell
+    as_user sh -c 'cd "$1" && [ -r nodes.conf ] && [ -z "$(tr -d "\000" <nodes.conf)" ] &&
+        [ "$(head -n 1 .shardwright-nodes)" = "$(head -n 1 .shardwright-running)" ] && sed 1d .shardwright-nodes' sh "$1"
+}
+
+# --- sets of files aside; these functions need `data` and `appendonly` -----------------------------------------------------
 
 # Keeps the data files in a new directory under `aside`, as hard links, so that a full copy does not delete them. Sets `kept` to it.
 # The directory gets its name only when it is complete. It replaces sets of the same files, so a crash loop makes only one.
@@ -109,7 +72,7 @@ keep_files() {
     kept=$data/aside/$(date -u +%Y%m%dT%H%M%SZ)
     while [ -e "$kept" ]; do kept=$kept+; done
     fresh=$data/aside/.new
-    rm -rf "$fresh" && mkdir -p "$fresh" && data_facts >"$fresh/facts" || return 1
+    rm -rf "$fresh" && mkdir -p "$fresh" && data_facts "$data" "$appendonly" >"$fresh/facts" || return 1
     for file in "$data/dump.rdb" "$data/appendonly.aof" "$data"/appendonlydir/*; do
         [ -f "$file" ] || continue
         case $file in */appendonlydir/*) mkdir -p "$fresh/appendonlydir" || return 1 ;; esac

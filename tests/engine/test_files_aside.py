@@ -42,16 +42,18 @@ def log_of(made: Cluster, number: int) -> str:
 
 
 def earlier_set(made: Cluster, name: str, days: float, size: int = 1) -> Path:
-    """A set of member 3, as a full copy has left it that many days ago."""
+    """A set of member 3, as a full copy has left it and a run has reported it that many days ago."""
     folder = made.data(3) / "aside" / name
     folder.mkdir(parents=True)
     (folder / "dump.rdb").write_bytes(b"x" * size)
     (folder / "facts").write_text("format 1\n")
-    os.utime(folder / "facts", (time.time() - days * DAY,) * 2)
+    (folder / "reported").touch()
+    for mark in ("facts", "reported"):
+        os.utime(folder / mark, (time.time() - days * DAY,) * 2)
     return folder
 
 
-def test_after_a_power_cut_a_replica_keeps_what_an_older_primary_lacks(tmp_path: Path) -> None:
+def test_after_a_crash_of_both_a_replica_keeps_what_an_older_primary_lacks(tmp_path: Path) -> None:
     """The replica crashes again before its full copy, and restarts after it."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
         write_to_disks(made)
@@ -173,11 +175,25 @@ def test_sets_stay_within_their_limit_but_not_while_the_server_is_held(tmp_path:
         wait_for(lambda: sets_of(made.data(3)) == [sets[1], sets[3]], "two are left", limit=60)
         for files in sets_of(made.data(3)):
             os.utime(files / "facts", (0, 0))
+            os.utime(files / "reported", (0, 0))
         wait_for(lambda: not (made.data(3) / "aside").exists(), "none is left", limit=60)
         assert log_of(made, 3).count("they are 3 days old") == 3
-        processes = subprocess.run(["ps", "-eww", "-o", "args"], capture_output=True, text=True, check=True).stdout
         wait_for(lambda: made.client(3).acl_users() == ["default"], "it is released")
-        assert f"become {made.first + 3}" not in processes, "no watcher is left"
+        made.must("stop", 3)
+        watcher = f"become {made.first + 3}".encode()
+        wait_for(lambda: watcher not in subprocess.check_output(["ps", "-eww", "-o", "args"]), "no watcher is left")
+
+
+@LONG
+def test_sets_that_no_run_has_reported_do_not_expire(tmp_path: Path) -> None:
+    with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
+        write_to_disks(made)
+        *unreported, reported = (earlier_set(made, f"2020{n}", 30) for n in range(4))
+        for files in unreported:
+            (files / "reported").unlink()
+        made.must("restart", 3)
+        wait_for(lambda: not reported.exists(), "the reported set is dropped", limit=60)
+        assert sets_of(made.data(3))[:3] == unreported
 
 
 @LONG
@@ -222,7 +238,7 @@ def test_a_server_starts_although_it_can_keep_nothing(tmp_path: Path) -> None:
 )
 @releases("valkey-9.1", long=("redis-7.0",))
 def test_a_damaged_server_waits_for_a_member_with_data_and_copies_it(tmp_path, binary, victim, kept) -> None:
-    """After a power cut, it boots first. It loses its run directory between its starts, as a pod does."""
+    """After a crash of both, it starts first. It loses its run directory between its starts, as a pod does."""
     with cluster(tmp_path / "host", binary, kept) as made:
         write_to_disks(made)
         made.kill(0, 3)

@@ -229,7 +229,8 @@ class Machine:
         file = self.directory / str(port) / "started.conf"
         file.parent.mkdir(exist_ok=True)
         file.with_name("deployed.conf").write_text(text, encoding="utf-8")
-        script = f'data=. conf=deployed.conf\n{render("sh/copy_configuration.sh", {})}\ncopy_configuration "$*"'
+        functions = render("sh/durable.sh", {}) + render("sh/copy_configuration.sh", {})
+        script = f'data=. conf=deployed.conf\n{functions}\ncopy_configuration "$*"'
         subprocess.run(["sh", "-c", script, "sh", *process.keeps], cwd=file.parent, check=True)
         command = [str(self.binary), str(file), *process.arguments]
         self.running[port] = Running(subprocess.Popen(command, stdout=subprocess.DEVNULL), self.binary, text)

@@ -21,6 +21,11 @@ class DiskVerb(StrEnum):
     REPORTED = "reported"
 
 
-def disk_command(verb: DiskVerb, data: str, server: str) -> tuple[str, ...]:
-    """The words of the command for one data directory. It must run as the user of the program `server`."""
-    return "sh", "-c", render("sh/survey.sh.j2", {}), "sh", verb.value, data, server
+def disk_command(
+    verb: DiskVerb, data: str, server: str, config: str = "", settings: str = "appendonly yes"
+) -> tuple[str, ...]:
+    """The words of the command for one data directory. It must run as the user of the program `server`.
+
+    The file `config` decides which files the server would load. If it can't be read, the lines in `settings` do.
+    """
+    return "sh", "-c", render("sh/survey.sh.j2", {}), "sh", verb.value, data, server, config, settings

@@ -147,7 +147,8 @@ def _snapshot(facts: _Facts, clock: _HostClock) -> Position | None:
 
 def _log_with_snapshot(log: Position, snapshot: Position, facts: _Facts) -> Position:
     """A snapshot after the last write shows how long a primary was idle. One at the end has the history, too."""
-    if not log.written or snapshot.written < log.written:
+    # A stale file lacks what the snapshot has, and the server loads it anyway.
+    if "stale" in facts or not log.written or snapshot.written < log.written:
         return log
     if "replica" not in facts:
         log = replace(log, complete=snapshot.written)

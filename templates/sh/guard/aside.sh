@@ -89,34 +89,51 @@ judge_spare() { # PORT
 }
 
 # Sets `surplus` to a set that is beyond the limit, and `reason`. A set that still shares all files with the server takes no room.
-# So it does not count, and its 3 days have not begun.
+# So it does not count. A run marks the sets that it has compared with the primary as `reported`.
 choose_surplus() {
     set --
     for folder in "$data"/aside/*; do
         [ -f "$folder/facts" ] || continue
         if is_current "$folder"; then touch "$folder/facts"; else set -- "$@" "$folder"; fi
     done
-    [ $# -gt 0 ] || return 1
-    reason='they are 3 days old' today=$(date +%s)
-    for surplus in "$@"; do
-        since=$(stat -c %Y "$surplus/facts") || return 1
-        [ "$since" -le "$today" ] || touch "$surplus/facts" # the clock was set back
-        [ $((today - since)) -lt 259200 ] || return 0
-    done
-    if [ $# -gt 2 ]; then
-        surplus=$2 reason='only the oldest and the newest set are kept'
-        return 0
-    fi
-    lacks_room # the newest goes first
-}
-
-lacks_room() { # for a new copy of the snapshot or of the append-only file, and a tenth more; sets `reason`
-    needed=$(du -sk "$rdb" "$data/appendonlydir" "$data/appendonly.aof" 2>/dev/null |
-        awk '$1 > most { most = $1 } END { printf "%.0f", most * 1.1 }')
-    blocks=$(stat -f -c '%a %S' "$data") || return 1
+    [ $# -gt 0 ] && blocks=$(stat -f -c '%a %S' "$data") || return 1
     free=$((${blocks% *} * ${blocks#* } / 1024))
+    taken=$(du -sk "$data/aside" | cut -f 1)
+    number=0 last_reported=''
+    for surplus in "$@"; do
+        position=end
+        [ $((number += 1)) = 1 ] || [ "$number" = $# ] || position=middle
+        reason=$(surplus_reason "$(reported_since "$surplus")" "$position" "${taken:-0}" "$free")
+        [ -z "$reason" ] || return 0
+        [ ! -f "$surplus/reported" ] || last_reported=$surplus
+    done
+    # A server that can't save loses more. The newest set goes first.
+    surplus=${last_reported:-$surplus} needed=$(room_for_rewrites "$data")
     reason="the disk has $free KiB free, and a rewrite may need $needed KiB"
     [ "$free" -lt "$needed" ]
+}
+
+surplus_reason() { # SECONDS-SINCE-REPORTED|never middle|end KIB-OF-ALL-SETS KIB-FREE: prints why a set must go, if it must
+    if [ "$1" != never ] && [ "$1" -ge 259200 ]; then
+        echo 'they are 3 days old'
+    elif [ "$2" = middle ] && { [ "$1" != never ] || [ "$3" -gt "$4" ]; }; then
+        echo 'only the oldest and the newest set are kept'
+    fi
+}
+
+reported_since() ( # DIRECTORY: seconds since the set was both replaced and reported, or `never`
+    [ -f "$1/reported" ] || exec echo never
+    seconds=$(($(date +%s) - $(stat -c %Y "$1/facts" "$1/reported" | sort -n | tail -n 1)))
+    [ "$seconds" -ge 0 ] || touch "$1/facts" "$1/reported" # the clock was set back
+    echo "$seconds"
+)
+
+# Prints the KiB for a new snapshot or append-only file of each server on this disk, and a tenth more: they may all save at once.
+room_for_rewrites() { # DATA
+    for folder in "${1%/*}"/*/; do
+        [ "$(stat -c %d "$folder")" = "$(stat -c %d "$1/")" ] || continue
+        du -sk "$folder/dump.rdb" "$folder/appendonlydir" "$folder/appendonly.aof" 2>/dev/null | sort -n | tail -n 1
+    done | awk '{ sum += $1 } END { printf "%.0f", sum * 1.1 }'
 }
 
 has_own_data() { # a server that is still loading may yet find its files damaged

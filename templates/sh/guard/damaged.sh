@@ -24,24 +24,39 @@ failed_before() {
 }
 
 # Moves damaged files aside if another member has data. It waits for members that are down: a service manager would give up
-# before they have booted. A file of a newer version is not damaged, and a full copy would be as unreadable.
+# before they have booted.
 replace_damaged() { # PORT
-    failed_before && can_connect && has_writes || return 0
+    damage=$(evident_damage "$data" "$appendonly")
+    [ -n "$damage" ] || { failed_before && has_writes; } || return 0
+    can_connect || return 0
     find_members "$1"
     [ -n "$shard" ] && ! talk "$address" "$asked" PING || return 0
-    damage=$(data_damage)
-    case $damage in '' | *'format version'*) return 0 ;; esac
+    damage=$(data_damage "$data" "$appendonly" "$server" "$(data_settings "$conf")")
+    [ -n "$damage" ] || return 0
     start=$(ticks)
     until find_donor; do
-        if [ -z "$waits" ] || [ $(($(ticks) - start)) -ge $((limit * 100)) ]; then
-            tell "the data files are damaged ($damage), and no other member is known to have current data: nothing is changed"
+        if [ -z "$waits" ] || [ -e "$allowed" ] || [ $(($(ticks) - start)) -ge $((limit * 100)) ]; then
+            keep_damaged "$1"
             return 0
         fi
-        tell_once "the data files are damaged ($damage); waiting, at most $limit s: $waits"
+        wait_because "the data files are damaged ($damage); waiting, at most $limit s: $waits"
         nap 1
     done
     move_damaged
 }
+
+# Usually, the server then ends and says why. But it would start from an empty base, and a replica would copy what is left.
+keep_damaged() { # PORT
+    wait_because "the data files are damaged ($damage), and no other member is known to have current data: nothing is changed"
+    [ "$appendonly" = yes ] && has_empty_base "$data" && [ -n "$waits$outdated" ] && [ ! -e "$allowed" ] && ! is_replica || return 0
+    refuse data-damaged "$data/$damage: the server would start without those keys, and its replicas would drop them" \
+        "bring the other members back, and deploy; or '$0 allow $1' lets it start with the keys that are left"
+}
+
+has_empty_base() ( # DATA
+    base=$1/$(aof_files "$1" | grep '\.rdb$')
+    [ -f "$base" ] && [ ! -s "$base" ]
+)
 
 # Nobody can move files in a container that does not start. So files that `ask` would refuse go aside if a primary has the data.
 replace_refused() { # PORT
@@ -59,8 +74,8 @@ move_damaged() {
     choose_aof
 }
 
-find_donor() { # [ROLE]: sets `donor` to a member that has keys; otherwise `waits`, if one may still have some
-    waits=''
+find_donor() { # [ROLE]: sets `donor` to a member that has keys; otherwise `waits`, if one may still have some, and `outdated`
+    waits='' outdated=''
     read_disk
     while read -r donor flags pong; do
         if ! ask_server "${donor%:*}" "${donor##*:}"; then
@@ -68,7 +83,7 @@ find_donor() { # [ROLE]: sets `donor` to a member that has keys; otherwise `wait
         elif [ "$loading" = 1 ]; then
             waits="$donor is loading its data"
         elif [ "$role" != "${1:-$role}" ] || fell_behind; then
-            continue
+            [ "$filled" = no ] || outdated=$donor
         elif [ "$filled" = yes ] && { [ "$member" = yes ] || [ "$follows" = yes ]; }; then
             return 0
         fi

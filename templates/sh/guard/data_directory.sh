@@ -32,8 +32,7 @@ export_of() { # DIRECTORY: SERVER:/PATH on NFS, else nothing
 }
 
 write_mark() {
-    # shellcheck disable=SC2016  # expanded by the inner shell
-    as_user sh -c 'printf "%s\n" "$1" >"$2.new" && mv -f "$2.new" "$2"' sh "$mark${place:+$newline$place}" "$data/$marker" ||
+    write_as_user "$data/$marker" "$mark${place:+$newline$place}" ||
         refuse data-dir-unwritable "$data can't be written" "look at its file system, owner and mode"
 }
 
@@ -66,7 +65,7 @@ adopt() { # PORT
     [ "$found" ] && [ "$was" = "$place" ] || write_mark
     share_copy
     [ -f "$expected" ] && return 0
-    { rm -f "$expected.new" && printf '%s\n' "$mark" >"$expected.new" && chmod 0644 "$expected.new" && mv -f "$expected.new" "$expected"; } ||
+    write_file "$expected" "$mark" 022 ||
         refuse config-dir-unwritable "$config_root can't be written" "look at its file system, owner and mode"
 }
 

@@ -5,40 +5,33 @@ has_data() { [ -s "$data/dump.rdb" ] || [ -s "$manifest" ] || [ -s "$data/append
 
 # Without a manifest, the server ignores its append-only file and starts empty.
 check_aof_parts() {
-    aof=$data/appendonlydir
-    [ -s "$manifest" ] && return 0
+    lacks_manifest "$data" && ! first_rewrite_was_cut "$data" "$appendonly" || return 0
     hint='put the manifest back'
     [ "$mode" = standalone ] || hint="if another member has the data, deploy again: it moves these files aside; else $hint"
-    for part in "$aof"/*; do
-        [ -s "$part" ] || continue
-        case $part in */temp-*) continue ;; esac
-        refuse aof-manifest-missing "$aof has files but no appendonly.aof.manifest: the server would start empty" \
-            "$hint"
-    done
+    refuse aof-manifest-missing "$data/appendonlydir has files but no appendonly.aof.manifest: the server would start empty" "$hint"
 }
 
-# The files that the server would read. Others are left over, or belong to a rewrite that was interrupted.
-aof_parts() {
-    awk '$5 == "type" && $6 != "h" { print $2 }' "$manifest"
-}
+choose_aof() { appendonly=$(start_appendonly "$data" "$(data_settings "$conf")"); }
 
-# Sets `appendonly` for this start. With `no`, the server ignores its append-only file; with `yes`, its snapshot. If a deploy has
-# switched it live, or is doing so (it marks the file), the server starts from the file with the newer data.
-choose_aof() {
-    appendonly=$(setting appendonly)
-    [ -s "$manifest" ] || return 0
-    if ! grep -q '^# appendonly is being switched' "$conf"; then
-        [ "$appendonly" != yes ] && [ "$(setting save)" != '' ] || return 0
+# What the last byte shows is repaired before copies are compared. Reading the whole file would delay a failover, so after a
+# crash `finish_repair` does that last.
+begin_repair() {
+    unread=''
+    ! server_runs || return 0
+    remove_leftovers "$data"
+    [ "$appendonly" = yes ] && may_cut "$(data_settings "$conf")" || return 0
+    if ends_abruptly "$data"; then
+        repair_aof "$data" "$server"
+    elif [ -f "$running" ]; then
+        unread=yes
     fi
-    appendonly=yes
-    [ -s "$rdb" ] || return 0
-    {
-        read -r taken _
-    } <<EOF
-$(snapshot_start "$rdb")
-EOF
-    last=$(aof_parts | while read -r part; do stat -c %Y "$data/appendonlydir/$part"; done | sort -n | tail -n 1)
-    [ "${taken:-0}" -le "${last:-0}" ] || appendonly=no
+}
+
+finish_repair() { [ -z "$unread" ] || repair_aof "$data" "$server"; }
+
+server_runs() { # sets `pid`. In a container, the guard itself has the process ID of the last server.
+    read_pid
+    [ -n "$pid" ] && [ "$pid" != $$ ] && [ "$(readlink "/proc/$pid/cwd" 2>/dev/null)" = "$(cd "$data" && pwd -P)" ]
 }
 
 check_aof_on() {

@@ -13,5 +13,5 @@ note_failed_replicas() {
             NR == FNR { well[$1] = $3 !~ /(^|,)fail/; next }
             $3 ~ /slave,fail(,|$)/ && well[$4] && $6 > 0 { printf "%s %.0f %s\n", $1, $6 / 1000, now }' "$nodes" "$nodes"
     )
-    { printf '%s\n' "$failures" >"$notes.new" && sync -d "$notes.new" && mv -f "$notes.new" "$notes"; } || rm -f "$notes.new"
+    write_file "$notes" "$failures"
 }

@@ -8,7 +8,7 @@ lacks_data() {
     if [ "$appendonly" != yes ]; then
         ! has_content "$rdb"
     elif [ -s "$manifest" ]; then
-        for part in $(aof_parts); do ! has_content "$data/appendonlydir/$part" || return 1; done
+        for part in $(aof_files "$data"); do ! has_content "$data/$part" || return 1; done
     else
         ! has_content "$data/appendonly.aof"
     fi
@@ -21,8 +21,6 @@ lacks_aof() {
 }
 
 has_content() { [ -s "$1" ] && ! { [ -e "$unsynced" ] && is_blank "$1"; }; } # FILE
-
-is_blank() { [ "$(snapshot_start "$1" | sed -n 4p)" = 255 ]; } # FILE; 255 is the opcode that ends a snapshot
 
 # A replica copies whatever answers at its primary's address, and any replica may be elected. So an empty server is held, by
 # settings on its command line. A full copy from it never begins; by that delay, a deploy knows a held server.

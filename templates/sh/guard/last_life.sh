@@ -5,21 +5,24 @@
 # the server has removed its pidfile. So after a crash or a power cut it is still there. `life` names the process of that pidfile.
 # Further lines of the mark tell a deploy with which values of cluster.yml the server was started.
 note_start() { # TOKEN
-    { printf '%s\n' "$1" ${layout:+"$layout"} >"$running.new" && sync -d "$running.new" && mv -f "$running.new" "$running" && sync -d "$data"; } ||
+    write_file "$running" "$1${layout:+$newline$layout}" ||
         refuse data-dir-unwritable "$running can't be written" "look at its file system, owner and mode"
     printf '%s\n' "$1" >"$life" || refuse run-dir-unwritable "$run can't be written" "deploy again"
 }
 
 # Notes with which data the server starts; the time of the file is that of the start. By it, a run sees that a primary has started
-# from an older disk than a stopped replica has. After `allow`, the operator has chosen this disk. `note_start` syncs the directory.
+# from an older disk than a stopped replica has. After `allow`, the operator has chosen this disk.
 note_facts() {
-    { { data_facts && { [ ! -e "$allowed" ] || echo allowed; }; } >"$started.new" && sync -d "$started.new" && mv -f "$started.new" "$started"; } ||
-        rm -f "$started.new" "$started"
+    facts=$(data_facts "$data" "$appendonly")
+    [ ! -e "$allowed" ] || facts=$facts${newline}allowed
+    write_file "$started" "$facts" || rm -f "$started"
 }
 
 note_end() {
     token=$(cat "$life" 2>/dev/null)
     [ -n "$token" ] && [ ! -e "$pidfile" ] && [ "$token" = "$(head -n 1 "$running" 2>/dev/null)" ] || return 0
+    [ ! -f "$nodes" ] || sync -d "$nodes"
+    seal_files "$data"
     rm -f "$running" "$life" && sync -d "$data"
 }
 
@@ -29,14 +32,7 @@ keeps_none() { [ "$appendonly" != yes ] && [ "$(setting save)" = '' ]; }
 
 skips_last_save() { [ "$appendonly" != yes ] && grep -qi '^shutdown-on-sigterm .*nosave' "$conf"; }
 
-# After a full copy, writes go to a temporary file until the new append-only file is complete. A start loads the old one.
-has_stale_aof() {
-    [ "$appendonly" = yes ] && [ -s "$manifest" ] && [ -e "$data/appendonlydir/temp-appendonly.aof.incr" ] || return 1
-    for part in $(aof_parts); do
-        # shellcheck disable=SC3013  # dash and busybox know -nt
-        [ ! "$data/appendonlydir/$part" -nt "$data/appendonlydir/temp-appendonly.aof.incr" ] || return 1
-    done
-}
+has_stale_aof() { [ "$appendonly" = yes ] && aof_is_stale "$data"; }
 
 # Sets what is on the disk: `written`, the time of the newest write in seconds since 1970 (0: no data); and from a snapshot
 # `disk_id` and `disk_offset`, its position in the replication stream, if the snapshot has them.
@@ -60,8 +56,7 @@ EOF
 # Notes that a server which is about to stop has all writes of its shard, and in which replication history.
 note_stop() {
     can_connect && ask_server "$address" "$asked" && { [ "$role" = master ] || [ "$link" = up ]; } || return 0
-    # shellcheck disable=SC2016  # expanded by the inner shell
-    as_user sh -c 'printf "%s\n" "$1" >"$2"' sh "$replid" "$stopped"
+    write_as_user "$stopped" "$replid"
 }
 
 # Like `read_disk`. Also sets `history`, the replication ID in which the disk ends (empty if unknown), and `complete`: it has all

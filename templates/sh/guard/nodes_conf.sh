@@ -51,10 +51,7 @@ state_of() { # FILE, read as the service's user: sets state and id
     state=${1:-damaged} id=${2-}
 }
 
-write_nodes() { # replaces nodes.conf by stdin, completely or not at all
-    # shellcheck disable=SC2016  # expanded by the inner shell
-    as_user sh -c 'cat >"$1.new" && sync -d "$1.new" && mv -f "$1.new" "$1"' sh "$nodes"
-}
+write_nodes() { write_as_user "$nodes" "$(cat)"; } # replaces nodes.conf by stdin
 
 # A server may save nodes.conf while a replica still has another shard ID than its primary. Valkey 8.1.1 then crashes at every
 # start (valkey issue 2171). Newer versions give the replica the ID of its primary, and so does this. Nodes that are saved as each
@@ -102,6 +99,7 @@ check_whose() { # PORT
 
 # Without nodes.conf, a server with data starts as a new node, and claims all slots that it has keys for.
 check_nodes() { # PORT
+    ! revivable_nodes "$data" >/dev/null || return 0
     state_of "$nodes"
     ! refused_before || state=damaged
     hint="put $nodes back from a backup; or, if another member of its shard has the data: stop this server's service, move all of \
@@ -115,11 +113,16 @@ $data but $marker away, then deploy again"
         refuse nodes-conf-damaged "$nodes is cut short or garbled: the server would end at once${why:+ ($why)}" "$hint"
         ;;
     lost)
-        has_data && [ -s "$copy" ] &&
+        has_data && had_nodes &&
             refuse nodes-conf-lost "$data has data and no nodes.conf: the server would come back as a stranger" "$hint"
         ;;
     esac
     return 0
+}
+
+had_nodes() { # whether a copy shows that this server was a node. A pod has asked the other servers instead.
+    [ ! -s "$copy" ] || return 0
+    [ "$platform" = hosts ] && [ -f "$nodes" ] && [ -s "$data/.shardwright-nodes" ]
 }
 
 share_copy() { # After a change of the address, `check_whose` reads it as the service's user.
@@ -145,49 +148,49 @@ EOF
     ! refused_before || state=damaged id=
     [ "$state" = whole ] || same=
     [ -s "$nodes" ] || state=lost id=
+    if [ "$state" != whole ] && list=$(revivable_nodes "$data"); then # its next start needs no help
+        state=whole id=$(printf '%s\n' "$list" | awk '$3 ~ /myself/ { print $1 }')
+    fi
     [ -s "$copy" ] || copied=lost copied_id=
     printf 'nodes\t%s\t%s\t%s\t%s\t%s\t%s\n' "$1" "$state" "$id" "$copied" "$copied_id" "$same"
 }
 
 refuse_missing() { # PORT: fails if a running server has no nodes.conf, even if a copy exists
-    [ "$state" != lost ] ||
+    [ -s "$nodes" ] ||
         refuse nodes-conf-missing "$nodes is not there, and the server runs: after a restart it would not know its cluster" \
             "let the server write it: CLUSTER SAVECONFIG on port $1"
 }
 
 keep() { # PORT=ID
     paths "${1%%=*}"
-    fresh=$copy.new
     state_of "$nodes"
     refuse_missing "${1%%=*}"
     [ "$state $id" = "whole ${1#*=}" ] ||
         refuse nodes-conf-unlike "$nodes is $state and names '$id', wanted ${1#*=}; it was not copied" "deploy again"
-    { rm -f "$fresh" && as_user cat "$nodes" >"$fresh" && chmod 0600 "$fresh" && sync -d "$fresh"; } ||
-        refuse config-dir-unwritable "$fresh can't be written" "look at its file system, owner and mode"
+    as_user sync -d "$nodes"
     # Read it again: the server may have written it in the meantime.
-    if [ "$(read_nodes "$fresh")" = "whole ${1#*=}" ] && ! same_as_copy; then
-        mv -f "$fresh" "$copy" && sync -d "$config_root" || return 1
-    else
-        rm -f "$fresh"
+    list=$(as_user cat "$nodes")
+    if [ "$(printf '%s\n' "$list" | read_nodes -)" = "whole ${1#*=}" ] && ! same_as_copy "$list"; then
+        write_file "$copy" "$list" || refuse config-dir-unwritable "$copy can't be written" "look at its file system, owner and mode"
     fi
     share_copy
 }
 
-same_as_copy() { [ -s "$copy" ] && [ "$(read_nodes "$fresh" "$copy" | sed -n 3p)" = same ]; }
+same_as_copy() { [ -s "$copy" ] && [ "$(printf '%s\n' "$1" | read_nodes - "$copy" | sed -n 3p)" = same ]; } # LIST
 
 restore() { # PORT [ID]
     paths "$1"
     check_mark
     check_owner
-    read_pid
-    [ -z "$pid" ] || [ "$(readlink "/proc/$pid/cwd" 2>/dev/null)" != "$(cd "$data" && pwd -P)" ] ||
-        refuse node-running "the server on port $1 runs, pid $pid" "stop it first"
+    ! server_runs || refuse node-running "the server on port $1 runs, pid $pid" "stop it first"
     found=$(read_nodes "$copy" 2>/dev/null)
     case $found in
     "whole ${2:-${found#whole }}") ;;
     *) refuse nodes-conf-unlike "$copy is '${found:-not there}', wanted a whole one${2:+ of $2}" "take one from a backup" ;;
     esac
+    # After a power cut, the guard's own copy is the newer one.
+    { list=$(synced_nodes "$data") && [ "$(printf '%s\n' "$list" | read_nodes -)" = "$found" ]; } || list=$(cat "$copy")
     aside=$nodes.$(date +%Y%m%dT%H%M%S)
-    { { [ ! -e "$nodes" ] || as_user mv "$nodes" "$aside"; } && write_nodes <"$copy"; } ||
+    { { [ ! -e "$nodes" ] || as_user mv "$nodes" "$aside"; } && write_as_user "$nodes" "$list"; } ||
         refuse data-dir-unwritable "$nodes can't be written" "look at its file system, owner and mode"
 }

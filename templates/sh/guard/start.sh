@@ -21,8 +21,8 @@ ask() { # PORT
             "deploy with --data allow=take-over"
     check_mark
     check_owner
-    check_aof_parts
     choose_aof
+    check_aof_parts
     check_aof_on
     check_nodes "$1"
 }
@@ -44,11 +44,17 @@ ready() { # PORT
     try_nodes
     [ "$platform" = hosts ] || [ "$mode" = standalone ] || mend_pod "$1"
     ask "$1"
+    begin_repair
     await_address
-    has_shard "$1" || return 0
+    if has_shard "$1"; then join_shard "$1"; fi
+    finish_repair
+}
+
+join_shard() { # PORT
     [ "$platform $mode" != 'pods sentinel' ] || address=$(setting replica-announce-ip)
     read_limit
     empty=''
+    revive_nodes
     replace_damaged "$1"
     ! lacks_data || empty=yes
     ask_shard "$1"
@@ -71,6 +77,7 @@ mend_pod() { # PORT: nobody can repair files in a container that does not start
         address=$(setting replica-announce-ip)
         restore_role "$1"
     else
+        revive_nodes
         restore_node_list "$1"
     fi
     replace_refused "$1"
@@ -103,8 +110,10 @@ become() { # PORT
     fi
     [ "$mode" != cluster ] || note_failed_replicas
     note_facts
-    note_start "$$-$(ticks)"
-    rm -f "$allowed" "$stopped" "$waiting"
+    token=$$-$(ticks)
+    note_start "$token"
+    [ "$mode" != cluster ] || watch_nodes "$data" "$token"
+    rm -f "$allowed" "$stopped" "$waiting" "$data/.shardwright-sealed"
     write_started
     [ -z "$keeps" ] || copy_configuration "$keeps"
     [ -z "$hold_user" ] || printf '%s\n' "$hold_user" >>"$conf" || unusable "$conf can't be written"
@@ -164,9 +173,7 @@ handover() { # PORT
 mark_running() { # PORT
     paths "$1"
     check_owner
-    read_pid
-    [ -n "$pid" ] && [ ! -e "$running" ] && [ "$(readlink "/proc/$pid/cwd" 2>/dev/null)" = "$(cd "$data" && pwd -P)" ] || return 0
-    # shellcheck disable=SC2016  # expanded by the inner shell
-    as_user sh -c 'umask 077; printf "%s\n" "$1" >"$2" && printf "%s\n" "$1" >"$3" && sync -d "$3"' sh "$pid" "$life" "$running" ||
+    server_runs && [ ! -e "$running" ] || return 0
+    { write_as_user "$life" "$pid" && write_as_user "$running" "$pid"; } ||
         refuse data-dir-unwritable "$running can't be written" "look at its file system, owner and mode"
 }

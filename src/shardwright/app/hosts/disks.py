@@ -122,13 +122,16 @@ def _unwritable(host: HostSpec, what: str, output: Output) -> ApplyError:
 
 
 def _script(blueprint: Blueprint, verbs: dict[Instance, DiskVerb]) -> str:
-    """Runs each verb as the user of the servers. Each line of the output starts with the port of its server."""
+    """Runs each verb as the user of the servers, side by side. Each line starts with the port of its server."""
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
     lines = [f"user={user}", render("sh/as_user.sh", {}), "cd /"]
+    jobs = []
     for one, verb in verbs.items():
-        command = shlex.join(disk_command(verb, one.data, blueprint.engine.server))
-        lines.append(f"as_user {command} </dev/null | sed 's/^/{one.endpoint.port} /'")
-    return "\n".join(lines)
+        command = shlex.join(disk_command(verb, one.data, blueprint.engine.server, one.config))
+        output = f"$(as_user {command} </dev/null | sed 's/^/{one.endpoint.port} /')"
+        # Each job passes on the output of those before it, so that no lines are mixed.
+        jobs.append(f"""{{ output={output}; cat; printf '%s\\n' "$output"; }}""")
+    return "\n".join([*lines, " | ".join([":", *jobs])])
 
 
 def _lines_of(instance: Instance, lines: Sequence[str]) -> list[str]:

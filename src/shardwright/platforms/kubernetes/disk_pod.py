@@ -17,10 +17,12 @@ from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, SHA
 from shardwright.platforms.kubernetes.pods import server_container
 from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.rendering import render
+from shardwright.server.appendonly import SWITCHING
 from shardwright.spec.model import ClusterSpec
 
 DISK = "shardwright/disk"
 """The label of these pods and their StatefulSets. They lack the labels by which Services and deploys find members."""
+_SERVER_CONFIG = "/etc/shardwright/server.conf"
 _WAIT = "trap exit TERM; while :; do sleep 3600 & wait; done"
 _CONTAINER_FIELDS = ("name", "image", "imagePullPolicy", "resources", "securityContext")
 _NOT_FOR_DISK = ("initContainers", "topologySpreadConstraints", "readinessGates")
@@ -44,8 +46,14 @@ def volume_script(spec: ClusterSpec, owner: str, mark: MarkVerb, verb: DiskVerb 
     data, server = data_directory(spec), f"{engine_of(spec.engine.product.value).product}-server"
     commands: list[tuple[str, ...]] = [("sh", "-c", render("kubernetes/volume.sh.j2", {}), "sh", mark, data, owner)]
     if verb is not None:
-        commands.append(disk_command(verb, data, server))
+        commands.append(disk_command(verb, data, server, _SERVER_CONFIG, _data_settings(spec)))
     return " && ".join((*map(shlex.join, commands), "echo done"))
+
+
+def _data_settings(spec: ClusterSpec) -> str:
+    """For a pod that has only the volume. An append-only file that cluster.yml no longer wants counts if it is newer."""
+    appendonly = "appendonly yes" if spec.persistence.aof else f"{SWITCHING}\nappendonly no"
+    return f"{appendonly}\naof-load-truncated {spec.setting('aof-load-truncated', 'yes')}"
 
 
 def disk_set(

@@ -12,6 +12,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD, HostPaths
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.ports import Shell
+from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec, HostSpec
 
 SECONDS = 20.0
@@ -20,11 +21,8 @@ SECONDS = 20.0
 def write_key_record(spec: ClusterSpec, shell: Shell, hosts: Collection[str], text: str) -> list[str]:
     """Replace the record on the hosts with these names. Returns why that has failed, for each such host."""
     path = str(HostPaths.of(spec).config / KEY_RECORD)
-    final, draft = shlex.quote(path), shlex.quote(f"{path}.new")
-    script = (
-        f"umask 077\nrm -f {draft} && printf '%s\\n' {shlex.quote(text)} >{draft} && sync -d {draft} &&\n"
-        f"  [ ! -d {final} ] && mv -f {draft} {final} || {{ rm -f {draft}; exit 1; }}"
-    )
+    file = shlex.quote(path)
+    script = f"{render('sh/durable.sh', {})}\n[ ! -d {file} ] && write_file {file} {shlex.quote(text)} || exit 1"
 
     def write(host: HostSpec) -> str:
         try:

@@ -137,7 +137,7 @@ attach() { # <source> <target> <type> <options>
   {
     awk -v t="$2" '/^#/ || $2 != t' /etc/fstab 2>/dev/null
     printf '%s %s %s %s 0 0\n' "$1" "$2" "$3" "$4"
-  } >"$fresh" && chmod 644 "$fresh" && sync -d "$fresh" && mv -f "$fresh" /etc/fstab || return 1
+  } >"$fresh" && chmod 644 "$fresh" && sync -d "$fresh" && mv -f "$fresh" /etc/fstab && sync -d /etc || return 1
   label /etc/fstab
   if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi # it makes a mount unit of each line
   device=$(awk -v t="$2" '$2 == t { d = $1 } END { print d }' /proc/self/mounts)
@@ -175,8 +175,7 @@ enable_systemd() { # <unit>...
 }
 
 remember() { # <configuration>: what a running server may have been told live, for when the next file no longer says so
-  [ -f "$1" ] && rm -f "${1%.conf}.named.new" || return 0
+  [ -f "$1" ] || return 0
   # shellcheck disable=SC2016  # for awk
-  { with_file "${1%.conf}.named" cat; with_file "$1" awk '/^[a-z]/ { print $1 }'; } | sort -u >"${1%.conf}.named.new" &&
-    mv -f "${1%.conf}.named.new" "${1%.conf}.named"
+  { with_file "${1%.conf}.named" cat; with_file "$1" awk '/^[a-z]/ { print $1 }'; } | sort -u | base64 | put "${1%.conf}.named" '' '' 644
 }

@@ -30,7 +30,7 @@ damaged() { # <data directory>; a log on stdin: refuses where the server's last 
   esac
   [ -z "$found" ] || refuse data-damaged "the server can't read its data in $1: $found; nothing of it was changed" \
     "if another member has the data, bring its host up and deploy again: it moves these files aside; else keep a copy of them, \
-and restore a backup; never repair the only copy in place"
+and restore a backup, or repair the copy: shardwright explain data-damaged"
 }
 
 mistyped() { # <data directory>; a log on stdin: refuses where a Sentinel's last start ended at a line of its own file

@@ -44,7 +44,7 @@ look() { # one line a fact
 }
 
 write() { # PATH TEXT: whole or not at all
-    mkdir -p "$(dirname "$1")" && printf '%s\n' "$2" >"$1.new" && mv -f "$1.new" "$1"
+    mkdir -p "$(dirname "$1")" && printf '%s\n' "$2" >"$1.new" && sync -d "$1.new" && mv -f "$1.new" "$1" && sync -d "${1%/*}"
 }
 
 set_kernel() { # now, and after each boot
