@@ -127,6 +127,18 @@ def test_a_stale_replica_wins_neither_against_a_late_primary_nor_against_a_newer
 
 
 @long_engines
+def test_servers_that_all_come_back_as_replicas_get_a_primary(tmp_path, binary):
+    """An outage in the middle of a failover can leave such roles."""
+    with formed(tmp_path, binary) as shard:
+        primary, stale, current = shard.servers
+        shard.leave_behind(stale)
+        shard.kill()
+        (primary.data / "started.conf").write_text(f"replicaof {current.address} {current.port}\n")
+        shard.boot(*shard.servers)
+        shard.await_whole(current, "new")
+
+
+@long_engines
 def test_a_replica_with_a_newer_snapshot_is_promoted(tmp_path, binary):
     with formed(tmp_path, binary, SNAPSHOTS) as shard:
         primary, other, newest = shard.servers

@@ -78,7 +78,7 @@ def test_a_running_replica_takes_over_from_a_snapshot_of_a_stopped_primary(made:
 def test_a_deploy_helps_a_crashed_primary_that_too_few_sentinels_replace(made: Deployment, monkeypatch) -> None:
     primary = made.primary()
     kill_all(made)
-    service(made, "start", *(port for port in made.ports if port != primary), primary + 20_000)
+    service(made, "start", primary + 20_000)
     with monkeypatch.context() as patch:
         patch.setenv("SHARDWRIGHT_ASK_SECONDS", "2")
         advised("primary-not-replaced", service(made, "start", primary), "deploy again")

@@ -144,7 +144,13 @@ is_due() { # whether the server has synced, or was promoted with its data, or a 
     talk "$address" "$asked" 'INFO replication' 'INFO stats' 'CONFIG GET repl-diskless-sync-delay' || return 1
     delay=$(value_of repl-diskless-sync-delay)
     [ -z "$delay" ] || [ "$delay" -ge 100000000 ] || return 0
-    has_copied || { [ "$hold_kind" = unsynced ] && is_promoted; }
+    ! has_copied || return 0
+    [ "$hold_kind" != unsynced ] || ! is_promoted || return 0
+    # Sentinels give up a primary that has called itself a replica for 20 s. From then on, look every 6 s.
+    if [ "$mode" = sentinel ] && [ "$tries" -ge 24 ] && [ $((tries % 3)) = 0 ] && says '^master_sync_in_progress:0'; then
+        replace_self "${data##*/}"
+    fi
+    return 1
 }
 
 # Until it has loaded its data and taken its role, a cluster's replica gives its role as master.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh disable=SC2030,SC2031,SC2034,SC2154
 # --- before a start with Sentinels: members and acts -----------------------------------------------------------------------
 
 is_replica() { grep -qsiE '^(replicaof|slaveof) ' "$data/started.conf"; }
@@ -49,7 +49,9 @@ look_around() { # PORT
 }
 
 judge_outsider() { # ADDRESS:PORT of a server that does not follow this one, after `ask_server`
-    if [ "$own_copy $filled" = 'none yes' ]; then
+    if [ "$role $link" = 'slave down' ] && { [ "$own_copy" = none ] || [ "$own_copy" = outdated ]; }; then
+        judge_replica "$1" - # it has missed a failover, and may still have more than this disk
+    elif [ "$own_copy $filled" = 'none yes' ]; then
         add_standing unsettled "$1" 'has data, and does not follow this server'
     elif [ "$role" = master ] && says '^total_net_repl_input_bytes:[1-9]'; then
         add_standing silent "$1" 'has been promoted, and the Sentinels do not name it yet'
@@ -84,6 +86,20 @@ force_failover() (
         failover_ended && has s_down || return 0
     done
     to_sentinel "SENTINEL FAILOVER $primary_name"
+)
+
+# Runs beside a held replica. If the Sentinels take that for the primary, as after a power cut during a failover, the others wait for
+# it, and are held, too. So it goes on as a primary with an outdated disk would, and has the newest of them promoted.
+replace_self() ( # PORT
+    secret=$(login_of "$conf")
+    [ "$platform" = hosts ] || address=$(setting replica-announce-ip)
+    count_votes "$1"
+    [ "$verdict" = confirmed ] || return 0
+    if [ "$hold_kind" = empty ]; then own_copy=none written=0; else own_copy=outdated written=$((written - 5)); fi
+    disk_id='' waited=0
+    find_members "$1"
+    choose_action "$1"
+    [ "$action" != promote ] || promote_best promote
 )
 
 stop_waiting() { # SECONDS so far: succeeds if the server starts anyway

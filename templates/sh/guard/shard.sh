@@ -18,10 +18,7 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
     start=$(ticks) told=''
     while :; do
         waited=$((($(ticks) - start) / 100))
-        standings='' waits='' best='' heir='' passed_over='' doubt=''
-        look_around "$1"
-        # shellcheck disable=SC2086  # a word for each member
-        action=$(decide "$own_copy" "$(fact test -e "$allowed")" "$waited" $standings)
+        choose_action "$1"
         case $action in
         lead) tell_lead && return 0 ;;
         follow) doubt=yes && follow_successor && return 0 ;;
@@ -31,6 +28,13 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
         stop_waiting "$waited" && return 0
         nap 0.2
     done
+}
+
+choose_action() { # PORT: looks at all members once, and sets `action`
+    standings='' waits='' best='' heir='' passed_over='' doubt=''
+    look_around "$1"
+    # shellcheck disable=SC2086  # a word for each member
+    action=$(decide "$own_copy" "$(fact test -e "$allowed")" "$waited" $standings)
 }
 
 tell_lead() {

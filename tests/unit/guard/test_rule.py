@@ -31,9 +31,9 @@ ask_server() {{ eval "answer_$1"; }}
 ask_saved_at() {{ echo "$saved"; }}
 count_votes() {{ verdict=$(sentinels_verdict $votes); }}
 outcome() {{
-    me=p naming='' standings='' waits='' best='' passed_over='' doubt='' words='' size='' alive='' gone=''
-    look_around 1
-    action=$(decide "$own_copy" "$1" "$waited" $standings)
+    me=p naming='' words='' size='' alive='' gone='' link=down allowed=''
+    [ "$1" = no ] || allowed=/
+    choose_action 1
     case $action in elect | promote) echo "$action ${{best%:*}}" ;; *) echo "$action" ;; esac
 }}
 """
