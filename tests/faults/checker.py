@@ -119,8 +119,17 @@ def _require_caught_up(deployment, primary, replicas):
             raise Unsettled(f"{port} is behind {primary}")
 
 
-def read_server(deployment, port):
-    """The values of a server by database and key, and the names of its function libraries."""
+def read_server(deployment, port, asking=False):
+    """The values of a server by database and key, and the names of its function libraries.
+
+    With `asking`, it also reads the slots that the server imports.
+    """
+
+    def ask(commands):
+        if not asking:
+            return server.pipeline(commands)
+        return server.pipeline([part for command in commands for part in (("ASKING",), command)])[1::2]
+
     values = {}
     with Connection(port, deployment.password) as server:
         if deployment.sharded:
@@ -128,8 +137,8 @@ def read_server(deployment, port):
         for database in (int(name[2:]) for name in server.info("keyspace")):
             server.call("SELECT", database)
             keys = [key for key in server.call("KEYS", "*") if kind_of(key)]
-            contents = server.pipeline([(READS[kind_of(key)][0], key, *READS[kind_of(key)][1:]) for key in keys])
-            ends = server.pipeline([("PEXPIRETIME", key) for key in keys])
+            contents = ask([(READS[kind_of(key)][0], key, *READS[kind_of(key)][1:]) for key in keys])
+            ends = ask([("PEXPIRETIME", key) for key in keys])
             for key, content, end in zip(keys, contents, ends, strict=True):
                 if kind_of(key) != "brief" or end == -1:
                     values[database, key] = Value(_ordered(kind_of(key), content), end != -1)

@@ -19,7 +19,7 @@ class Outcome(StrEnum):
     CONFIRMED = "confirmed"
     """WAIT has counted all replicas. Any replica that takes over has it."""
     EXCUSED = "excused"
-    """Lost with the target of a slot move. A moved key is a write there that no WAIT has confirmed."""
+    """Lost in an earlier power cut, or with the target of a slot move: no WAIT has confirmed a moved key there."""
 
 
 @dataclass
@@ -31,7 +31,7 @@ class Write:
     token: str | None
     sent: float
     outcome: Outcome = Outcome.UNKNOWN
-    port: int = 0
+    port: int | tuple[str, int] = 0
 
 
 def key_name(tag, kind, database, suffix=""):

@@ -8,6 +8,14 @@ import struct
 ADDRESS = "127.0.0.1"
 CLIENTS = "127.0.0.2"
 """The source address of the test's own connections. A cut leaves them alone."""
+CONNECT_LIMIT = 1.0
+"""Seconds. The kernel of a host that runs answers at once, however busy its servers are."""
+
+
+def place_of(text):
+    """What `Connection` takes for ADDRESS:PORT."""
+    address, _, port = text.rpartition(":")
+    return int(port) if address in ("", ADDRESS) else (address, int(port))
 
 
 class Refusal(Exception):
@@ -15,10 +23,14 @@ class Refusal(Exception):
 
 
 class Connection:
-    """One connection. Its methods raise `OSError` if it breaks or times out."""
+    """One connection to a port of loopback, or to (address, port). Its methods raise `OSError` if it breaks or times out."""
 
-    def __init__(self, port, password, timeout=20.0):
-        self.socket = socket.create_connection((ADDRESS, port), timeout, (CLIENTS, 0))
+    def __init__(self, place, password, timeout=20.0):
+        if isinstance(place, int):
+            self.socket = socket.create_connection((ADDRESS, place), timeout, (CLIENTS, 0))
+        else:
+            self.socket = socket.create_connection(place, min(timeout, CONNECT_LIMIT))
+            self.socket.settimeout(timeout)
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.replies = self.socket.makefile("rb")
         try:

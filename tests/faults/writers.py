@@ -8,7 +8,7 @@ import time
 from contextlib import suppress
 
 from tests.faults.history import Outcome, Write, key_name, slot_of
-from tests.faults.wire import Connection, Refusal
+from tests.faults.wire import Connection, Refusal, place_of
 
 WRITERS, TAGS = 3, 48
 PAUSE = 0.06
@@ -86,7 +86,7 @@ class Writer:
             refusal = self._send(port, write, command, asking)
             if not refusal.startswith(("MOVED ", "ASK ")):
                 break
-            port, asking = int(refusal.rpartition(":")[2]), refusal.startswith("ASK ")
+            port, asking = place_of(refusal.split()[-1]), refusal.startswith("ASK ")
         if write.outcome in (Outcome.REFUSED, Outcome.UNKNOWN):
             self.owners.pop(route, None)
         elif not asking:

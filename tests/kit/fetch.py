@@ -15,7 +15,7 @@ import pytest
 from tests.kit import clients, modules, official_images, releases
 from tests.kit.grafana_schema import grafana_schema
 from tests.kit.lab import Lab, LabError, Unavailable, disk, guest, root, rpms
-from tests.kit.lab.added_layers import STAND_IN, STAND_IN_DNF5
+from tests.kit.lab.added_layers import PREINSTALLED, STAND_IN, STAND_IN_DNF5
 
 
 def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
@@ -30,7 +30,7 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
     if reason := Lab.available():
         yield "test hosts", partial(pytest.skip, reason)
         return
-    for suite in ("bookworm", STAND_IN, *[STAND_IN_DNF5] * long):
+    for suite in ("bookworm", PREINSTALLED, STAND_IN, *[STAND_IN_DNF5] * long):
         yield f"hosts with {suite}", partial(root.ensure_layers, suite)
     yield "disks with XFS", partial(disk.require_file_system, "xfs")
     yield "tools for RPMs", rpms.install_rpm_tools

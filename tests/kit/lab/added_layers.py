@@ -1,8 +1,9 @@
-"""The recipes of layers that some hosts get on top of Debian 12, to stand in for other systems: see `stand_in`."""
+"""The recipes of layers that some hosts get on top of Debian 12. For those of other systems, see `stand_in`."""
 
 from __future__ import annotations
 
 STAND_IN, STAND_IN_DNF5 = "stand-in", "stand-in-dnf5"
+PREINSTALLED = "preinstalled"
 DEBS = "/usr/local/share/lab-engines"
 """Debian's packages of Redis and Valkey lie there."""
 
@@ -44,5 +45,22 @@ ln -sf dnf5 /usr/bin/dnf
 touch /etc/.updated /var/.updated
 """
 
-ADDED_LAYERS = {STAND_IN: ("bookworm", _DNF4), STAND_IN_DNF5: (STAND_IN, _DNF5)}
+# What the README's project installs. With apt's caches in the layer, the disk of a host stays small.
+_README_PACKAGES = """\
+export DEBIAN_FRONTEND=noninteractive LC_ALL=C PATH=/usr/sbin:/usr/bin:/sbin:/bin
+printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d
+chmod 755 /usr/sbin/policy-rc.d
+systemctl mask chrony.service valkey-server.service # chrony would ask public time servers
+apt-get update -q
+apt-get install -qy --no-install-recommends chrony valkey-server valkey-tools </dev/null
+rm /usr/sbin/policy-rc.d
+apt-cache gencaches
+touch /etc/.updated /var/.updated
+"""
+
+ADDED_LAYERS = {
+    PREINSTALLED: ("bookworm", _README_PACKAGES),
+    STAND_IN: ("bookworm", _DNF4),
+    STAND_IN_DNF5: (STAND_IN, _DNF5),
+}
 """By the name that tests give as the suite: the suite below the layer, and the script that makes it."""

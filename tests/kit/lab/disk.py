@@ -6,6 +6,7 @@ kernel's own tests do. It does not tear sectors, and loses nothing that has reac
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import struct
@@ -41,6 +42,16 @@ def _kernel_has(kind: str) -> bool:
     return kind in Path("/proc/filesystems").read_text().split()
 
 
+def is_mounted(path: Path) -> bool:
+    """Like `Path.is_mount`, which fails on XFS after a cut."""
+    try:
+        return path.is_mount()
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        return True
+
+
 @dataclass(frozen=True)
 class Disk:
     """The file system that is mounted on `path`. Its image lies beside that directory."""
@@ -64,7 +75,7 @@ class Disk:
             (self.path / "lost+found").rmdir()
 
     def mount(self) -> None:
-        if not self.path.is_mount():
+        if not is_mounted(self.path):
             run("mount", "-t", self.kind, "-o", MOUNT_OPTIONS[self.kind], self.image, self.path, timeout=300)
 
     def sync(self) -> None:
@@ -94,7 +105,7 @@ class Disk:
         self.mount()
 
     def remove(self) -> None:
-        if self.path.is_mount():
+        if is_mounted(self.path):
             run("umount", "--lazy", self.path, timeout=300)
         self.image.unlink(missing_ok=True)
 

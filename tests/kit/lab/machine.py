@@ -21,7 +21,7 @@ from pathlib import Path
 
 from tests.kit.lab.cgroups import CGROUPS, is_version_2, limit_memory, memory_root
 from tests.kit.lab.common import LabError, run, wait_for
-from tests.kit.lab.disk import Disk
+from tests.kit.lab.disk import Disk, is_mounted
 from tests.kit.lab.network import Network
 
 MEMORY_VARIABLE = "SHARDWRIGHT_LAB_MEM"
@@ -282,7 +282,7 @@ class Machine:
 
     def _drop_disks(self) -> None:
         for folder in (self.home / "disks").glob("*"):
-            if folder.is_mount():
+            if is_mounted(folder):
                 run("umount", folder)
         shutil.rmtree(self.home / "disks", ignore_errors=True)
 
@@ -312,7 +312,7 @@ class Machine:
         (self.home / "pid").unlink(missing_ok=True)
 
     def _unmounted(self) -> bool:
-        return not self.merged.is_mount() or run("umount", self.merged, check=False).returncode == 0
+        return not is_mounted(self.merged) or run("umount", self.merged, check=False).returncode == 0
 
     # --- commands ------------------------------------------------------------------------------
 

@@ -1,0 +1,1 @@
+"""The search for losses and outages after power cuts. See README.md in the directory above."""
