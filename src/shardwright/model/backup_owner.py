@@ -20,7 +20,7 @@ class Owner:
     Attributes:
         cluster: its name.
         servers: on hosts, the address and port of each server, by the name of its seat.
-        file: the inventory or spec that lists these hosts, from the working directory. Two networks may have the same
+        file: the inventory or spec that lists these hosts, from the top of its project. Two networks may have the same
             addresses.
         namespace: that of its pods.
         kubernetes: a digest of the CA of their Kubernetes cluster.

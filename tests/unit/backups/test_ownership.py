@@ -14,7 +14,7 @@ from shardwright.app.backup.last_with_data import last_with_data
 from shardwright.app.backup.old_sets import OldSets
 from shardwright.app.backup.owner import owner_without_session
 from shardwright.app.backup.recovery import observe
-from shardwright.app.environment import read
+from shardwright.app.environment import load, read
 from shardwright.app.parse_request import parse_request
 from shardwright.app.session import Session
 from shardwright.backups.control.backup_directory import interrupted_set, read_set
@@ -193,3 +193,17 @@ def test_a_drill_without_a_login_knows_its_kubernetes_by_a_variable(
     assert owner_without_session(environment) == OWNERS["no-login"]
     monkeypatch.setenv("SHARDWRIGHT_KUBERNETES_CA", "abc\n")
     assert owner_without_session(environment) == replace(OWNERS["pods"], kubernetes="ba7816bf8f01")
+
+
+@pytest.mark.parametrize(("folder", "top"), [("inventories/staging", "inventories"), ("redis/staging", ".git")])
+def test_the_owner_is_the_same_from_any_directory_and_checkout(tmp_path, monkeypatch, folder, top):
+    files = set()
+    for checkout in (tmp_path / "build-1", tmp_path / "build-2"):
+        (checkout / top).mkdir(parents=True)
+        spec = checkout / folder / "cluster.yml"
+        spec.parent.mkdir(parents=True)
+        spec.write_text("name: cache\nengine: valkey\nmode: standalone\nhosts: [{name: one, address: 127.0.0.1}]\n")
+        for directory in (tmp_path, checkout, spec.parent):
+            monkeypatch.chdir(directory)
+            files.add(owner_without_session(load(spec)).file)
+    assert files == {f"{folder}/cluster.yml"}

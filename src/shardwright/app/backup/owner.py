@@ -88,9 +88,18 @@ def _machine(host: HostSpec) -> str:
 
 
 def _file_of_hosts(environment: Environment) -> str:
-    """Empty for a file outside the working directory: it may be a temporary one, with another name in each run."""
+    """Empty for a file outside the project: it may be a temporary one, with another name in each run."""
     file = Path(environment.origin.inventory) if environment.origin else environment.path
     path = file.resolve()
-    if not os.path.exists(path) or Path.cwd() not in path.parents:
+    top = _project_of(path)
+    if not os.path.exists(path) or top not in path.parents:
         return ""
-    return str(path.relative_to(Path.cwd()))
+    return str(path.relative_to(top))
+
+
+def _project_of(path: Path) -> Path:
+    """The top directory of the file's checkout or project; else the working directory."""
+    for folder in path.parents:
+        if os.path.exists(folder / ".git"):
+            return folder
+    return next((folder.parent for folder in path.parents if folder.name == "inventories"), Path.cwd())

@@ -7,6 +7,7 @@ import hashlib
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import cached_property
 from pathlib import Path
 from typing import BinaryIO
 
@@ -128,6 +129,10 @@ class DirectoryStore:
 
     def newest_first(self, cluster: str = "") -> Iterator[ListedSet]:  # noqa: ARG002
         """See `Store.newest_first`. Folders that can't be restored come first."""
+        return reversed(self._oldest_first)
+
+    @cached_property
+    def _oldest_first(self) -> list[ListedSet]:
         try:
             found = [_listed(entry) for entry in self._directory.iterdir() if entry.is_dir()]
         except OSError as error:
@@ -135,7 +140,7 @@ class DirectoryStore:
             hint = "give the directory that you named with --to"
             raise ObservationError("backups-unreadable", text, hint=hint) from error
         found.sort(key=lambda one: (one.backup is None, one.backup.made if one.backup else "", one.folder.name))
-        return reversed(found)
+        return found
 
     @contextmanager
     def fetched(self, name: str) -> Iterator[Path]:

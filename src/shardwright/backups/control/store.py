@@ -21,7 +21,7 @@ _Result = TypeVar("_Result")
 
 
 class Store(Protocol):
-    """A place with sets, or one set. A remote one is listed once, however often it is asked.
+    """A place with sets, or one set. It is listed once, however often it is asked.
 
     Methods raise ``backups-unreadable`` and ``backup-program-missing``.
     """
