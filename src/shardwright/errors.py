@@ -29,6 +29,9 @@ class ShardwrightError(Exception):
     exit_code = 5
     offers_consent = False
     """Whether the hint names a consent with which the run would go on."""
+    may_pass = False
+    """Whether the servers are about to end its cause by themselves."""
+    merged_from: tuple[ShardwrightError, ...] = ()
 
     def __init__(
         self, code: str, message: str, *, hint: str = "", context: Mapping[str, str] | None = None, reason: str = ""
@@ -55,6 +58,11 @@ class ShardwrightError(Exception):
     def reword(self, wording: Callable[[str], str]) -> None:
         """Apply `wording` to message and hint, so that they name what the user can type."""
         self.message, self.hint = wording(self.message), wording(self.hint)
+
+    @property
+    def parts(self) -> tuple[ShardwrightError, ...]:
+        """The errors that `merged` has combined into this one; or only itself."""
+        return self.merged_from or (self,)
 
     @property
     def changes_lines(self) -> list[str]:
@@ -186,5 +194,6 @@ def merged(errors: Iterable[ShardwrightError], *, subject: str = "hosts") -> Sha
     else:
         one = type(gravest)(gravest.code if len(codes) == 1 else "several-failures", message, hint=shared)
         one.offers_consent = bool(shared) and found[0].offers_consent
+    one.merged_from = tuple(part for error in found for part in error.parts)
     one.done = tuple(step for error in found for step in error.done)
     return one

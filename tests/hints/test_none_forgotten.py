@@ -27,6 +27,7 @@ ELSEWHERE = {
     "engine/test_sentinel_mutations.py::"
     "test_a_replica_at_a_wrong_address_is_found_and_the_hint_repairs_it": "address-differs",
     "integration/test_ansible_lab.py::test_each_failure_has_its_code_and_can_be_repaired": "sudo-refused",
+    "integration/test_edits_lab.py::test_another_user": "user-changed",
     "integration/test_firewall_lab.py::test_one_server_behind_ufw": "drift-firewall",
     "integration/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": "data-path-changed",
     "integration/test_hosts_local.py::test_damaged_data_is_kept_aside_and_given_back_by_another_member": "data-damaged",

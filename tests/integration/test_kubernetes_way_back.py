@@ -26,13 +26,14 @@ CHANGES = [
         "priorityClassName": f"back-{n}",
         "imagePullSecrets": [f"secret-{n}"],
         "imagePullPolicy": policy,
-        "resources": {"requests": {"cpu": f"{n}0m"}},
-        "sidecarResources": {"requests": {"cpu": f"{n}m"}},
+        "resources": {"requests": {"cpu": f"{n}0m"}, "limits": {"cpu": n}},
+        "sidecarResources": {"requests": {"cpu": f"{n}m"}, "limits": {"cpu": n}},
+        "healAfter": 3600 * n,
         "access": access,
         "adopt": {"app": f"gone-{n}"},
         "serviceAccountName": ("deployer", "default")[n - 1],
         "securityContext": {"runAsUser": 1000 + n},
-        "networkPolicy": ({"clients": "all", "egress": []}, False)[n - 1],
+        "networkPolicy": ({"clients": "all", "metrics": "all", "egress": []}, False)[n - 1],
         "patches": [
             {"kind": "Pod", "spec": {"containers": [{"name": "server", "env": [{"name": f"V{n}", "value": "1"}]}]}},
             {"kind": "Service", "metadata": {"annotations": {f"only-{n}": "yes"}}},
@@ -68,6 +69,18 @@ REFUSED: dict[str, tuple[str, Fields]] = {
     "bundles": ("bundle-not-bundled", {"bundles": ["missing.tar.gz"]}),
 }
 """Changes that a deploy refuses, with the code of its error."""
+PASSED_ON = {"ssh", "securityContext", "clients", "metrics", "egress", "patches"}
+"""Sections whose fields go to ssh or to Kubernetes as they are. Each counts as one field."""
+_OF_EXPOSE = """type sourceRanges hostname annotations externalTrafficPolicy loadBalancerClass
+allocateLoadBalancerNodePorts nodePort timeout"""
+ELSEWHERE = {
+    *(f"expose.{name}" for name in _OF_EXPOSE.split()),
+    "ssh",
+    "storage.nfs.ssh",
+    "storage.nfs.connect",
+    "storage.nfs.directory",
+}
+"""Fields that need machines outside Kubernetes. The tests of `expose`, of nodes and of NFS set them."""
 
 
 @pytest.fixture(scope="module")
@@ -160,3 +173,40 @@ def test_what_can_not_change_is_refused_before_anything_is_written(pods: Pods, n
     assert (code != 0, "hint: " in said, pods.written() == before) == (True, True, True), said
     assert f"[{error}]" in said
     assert "nothing was changed" in deploy(pods, {})
+
+
+def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_keys(
+    kubernetes: KubernetesCluster, tmp_path
+) -> None:
+    if (lab := kubernetes.lab) is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    with pods_of(lab, tmp_path, import_engine(lab, tmp_path), "edits") as pods:
+
+        def does(line: str) -> None:
+            code, printed = pods.types(f"shardwright {line}")
+            assert code == 0, printed
+
+        def refuses(words: str) -> None:
+            before = pods.written()
+            for verb in ("plan", "deploy"):
+                code, printed = pods.run(verb)
+                assert (code, words in printed, pods.written() == before) == (4, True, True), printed
+
+        alone, labelled = ("engine:", "mode: standalone\nengine:"), ("  storage:", "  labels: {team: a}\n  storage:")
+        settings = ('cluster-node-timeout: "5000"', "hz: 10")
+        pods.write(alone, settings)
+        does("deploy .")
+        pods.clients()[0].mset(KEYS)
+        pods.write(alone, settings, labelled)
+        refuses("--allow restarts-without-replica")
+        does("deploy . --allow restarts-without-replica")
+
+        cluster = ("engine:", "replicas: 0\nengine:")
+        pods.write(cluster)
+        refuses("Changes that need downtime")
+        pods.write(alone, settings, labelled)
+        does("backup . --to moving")
+        does("remove . --confirm-data cache")
+        pods.write(cluster)
+        does("deploy . --from-backup moving/cache-2*")
+        assert lost_writes(pods.address(), KEYS) == 0

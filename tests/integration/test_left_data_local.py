@@ -103,7 +103,8 @@ def test_the_data_comes_along_to_other_ports(local, form, shift):
     for verb in ("backup", "remove"):
         succeeds(advised("ports-moved", printed, f"shardwright {verb}"), local)
     write(local, form, shift=shift)
-    succeeds(advised("ports-moved", printed, "shardwright deploy"), local)
+    (manifest,) = local.directory.glob("moving/*/manifest.json")
+    succeeds(advised("ports-moved", printed, "shardwright deploy").replace("FOLDER", manifest.parent.name), local)
     assert local.shardwright("deploy", ".").changed_nothing
     assert kept(local.ports[shift], form) == 1000
 

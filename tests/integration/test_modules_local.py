@@ -70,7 +70,7 @@ class Deployment:
 
         before = picture()
         self.write(*modules)
-        printed = failed(self.run(verb), code)
+        printed = failed(self.run(verb, "--allow", "restarts-without-replica"), code)
         assert picture() == before
         return printed
 

@@ -6,7 +6,6 @@ Everything: the files on the hosts, the ports that listen, each server's setting
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,17 +13,13 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit import ways_back
-from tests.kit.certificates import Authority
+from tests.kit.edits import provide
 from tests.kit.environments import Environment, Result
 from tests.kit.lab import Lab
-from tests.kit.modules import build_module
 from tests.kit.ports import block
 from tests.kit.processes import kill_working_in, working_in
 from tests.kit.waiting import wait_for
 from tests.kit.ways_back import PASSWORDS, Fields, Way
-
-from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.spec.sidecars import EXPORTER, HAPROXY
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
@@ -162,18 +157,6 @@ def come_back(deployment: Deployment, way: Way, says: str) -> Result:
         assert done.code == 0, str(done)
     assert done.code == 0, str(done)
     return done
-
-
-def provide(here: Path) -> None:
-    """The programs, bundles and certificates that the ways name, each in several places."""
-    authority, bundle = Authority(here), default_bundle()
-    for place in (here / "one", here / "two", here / "three"):
-        place.mkdir()
-        for name, target in (("exporter", EXPORTER), ("haproxy", HAPROXY), ("bundle.tar.gz", bundle)):
-            (place / name).symlink_to(target)
-        shutil.copy(authority.cert, place)
-        build_module(place / "module.so", place.name)
-        authority.leaf(f"{place.name}/here", "127.0.0.1")
 
 
 class Here:

@@ -212,7 +212,7 @@ OF_A_CLUSTER = {
         *({"hosts.0.instances": None, "hosts.0.ports": [0, 1, 2, 3, 4, last]} for last in (6, 7)), refused="ports-moved"
     ),
     "bus_offset": values("bus_offset", 10, 20_000, refused="bus-port-changed"),
-    "name of a host": values("hosts.0.name", "one", "two", refused="data-dir-of-another"),
+    "name of a host": values("hosts.0.name", "one", "two"),
     "address": values("hosts.0.address", "127.0.0.2", "127.0.0.3", refused="address-changed"),
     "announce": values("hosts.0.announce", "127.0.0.2", "127.0.0.3", refused="address-changed"),
     "base": values("paths.base", "./one", "./two", refused="data-path-changed"),

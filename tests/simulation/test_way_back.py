@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
@@ -15,8 +15,10 @@ from typing import Any, Literal, get_args
 
 import pytest
 from pydantic import BaseModel
+from tests.integration import test_kubernetes_way_back as of_pods
 from tests.kit import ways_back
 from tests.kit.accounting import FakeClient
+from tests.kit.edits import STEPS, UNUSABLE
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import Killed
@@ -32,7 +34,7 @@ from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
-from shardwright.spec.schema import SpecSection
+from shardwright.spec.schema import KubernetesSection, SpecSection
 
 TWO_VALUES = {"mode", "platform", "transport"}
 """Beside the switches, these have only one value other than their default."""
@@ -44,15 +46,17 @@ def section_in(annotation: Any) -> type[BaseModel] | None:
     return next(filter(None, map(section_in, get_args(annotation))), None)
 
 
-def fields_of(section: type[BaseModel], given: Mapping[str, Any], at: str = "") -> Iterator[tuple[str, object, bool]]:
+def fields_of(
+    section: type[BaseModel], given: Mapping[str, Any], at: str = "", whole: Collection[str] = ()
+) -> Iterator[tuple[str, object, bool]]:
     """Each field of the schema, its value in `given` or None, and whether it is a switch. Of lists, the first item."""
     for name, field in section.model_fields.items():
         value = given.get(name)
-        if (inner := section_in(field.annotation)) is None:
+        if (inner := section_in(field.annotation)) is None or name in whole:
             yield f"{at}{name}", value, field.annotation is bool
             continue
         items = [*value.values()] if name == "users" and value else value if isinstance(value, list) else [value]
-        yield from fields_of(inner, items[0] or {}, f"{at}{name}.")
+        yield from fields_of(inner, items[0] or {}, f"{at}{name}.", whole)
 
 
 def test_every_field_is_set_and_changed() -> None:
@@ -66,6 +70,21 @@ def test_every_field_is_set_and_changed() -> None:
     wanted = {name: 1 if switch or name in TWO_VALUES else 2 for name, _, switch in fields_of(SpecSection, {})}
     assert len(wanted) > 100
     assert [name for name, count in wanted.items() if tried[name] < count and not name.startswith("kubernetes.")] == []
+
+
+def test_every_field_of_pods_has_a_case() -> None:
+    cases = [*of_pods.CHANGES, *of_pods.STUCK.values(), *(fields for _, fields in of_pods.REFUSED.values())]
+    names, tried = set(), set(of_pods.ELSEWHERE)
+    for case in cases:
+        for name, value, _ in fields_of(KubernetesSection, document({}, case), whole=of_pods.PASSED_ON):
+            names.add(name)
+            tried |= {name} if value is not None else set()
+    assert names ^ tried == set()
+
+
+def test_the_steps_of_every_refusal_are_followed() -> None:
+    codes = {way.refused for _, ways in ways_back.TABLES for way in ways.values() if way.refused}
+    assert codes - STEPS.keys() - UNUSABLE == set()
 
 
 @pytest.fixture(autouse=True)

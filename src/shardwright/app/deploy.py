@@ -1,6 +1,7 @@
 """The stages of a deploy, for both platforms and all front ends.
 
 Each stage ends on all hosts before the next one starts. So no host is changed before all have passed their checks.
+A preview goes through the same list of stages. It runs those that only check, so it meets the same refusal first.
 """
 
 from __future__ import annotations
@@ -8,18 +9,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 
-from shardwright.app import recovery
+from shardwright.app import recovery, server_plan
 from shardwright.app.idle_imports import importing_when_idle
+from shardwright.app.preview import Preview
 from shardwright.app.proof import prove
+from shardwright.app.refusals import as_one, collected, leave_servers_in_reach
 from shardwright.app.saved_data import save_moved_data
 from shardwright.app.session import Session
-from shardwright.errors import PlanError, ShardwrightError
-from shardwright.model.consent import asks_for
+from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
+from shardwright.model.consent import asks_for, missing_consent
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding
+from shardwright.model.run import Command
 from shardwright.model.saved_plan import SavedPlan
+from shardwright.model.seat import Seat
+from shardwright.modes.mode import PlanPreview
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.module_data import drop_module_commands
@@ -31,6 +38,8 @@ _LATER_IMPORTS = {
     Mode.STANDALONE: ("shardwright.modes.sentinel.control.run", "shardwright.adapters.resp"),
 }
 """Large modules that the stages after `inspect` import on first use."""
+_ADOPTED = frozenset({"port-taken", "distribution-service-running", "takeover-unsupported", "takeover-upgrades"})
+"""Refusals of hosts on which somebody else runs the servers. If these answer, `plan` is meant for `apply`."""
 
 
 def deploy(session: Session) -> None:
@@ -54,6 +63,19 @@ def end_without_hosts(session: Session, error: ShardwrightError) -> None:
     raise error
 
 
+@dataclass(frozen=True, slots=True)
+class _Stage:
+    """What a run does, and what a preview does in its place. Both raise the stage's refusals."""
+
+    run: Callable[[], object]
+    preview: Callable[[], object] = tuple
+
+    @classmethod
+    def check(cls, check: Callable[[], object]) -> _Stage:
+        """A stage that changes nothing is its own preview."""
+        return cls(check, check)
+
+
 @dataclass
 class Deploy:
     """One deploy: its stages, and what they hand to each other. Its subclasses extend single stages.
@@ -62,11 +84,19 @@ class Deploy:
         session: the run.
         saved_plan: the reviewed plan that the run carries out.
         recoveries: what each shard needs, if the run has surveyed their copies.
+        rewritten: the running servers, if any gets a new configuration.
+        losing_modules: those of them whose append-only files need a module that they lose.
+        undecided: whether the user must choose among copies, or consent to a recovery.
+        only_servers: whether a preview has found that somebody else runs the servers.
     """
 
     session: Session
     saved_plan: SavedPlan | None = None
     recoveries: Sequence[Recovery] = ()
+    rewritten: Sequence[Seat] = ()
+    losing_modules: Sequence[Seat] = ()
+    undecided: bool = False
+    only_servers: bool = False
 
     def run(self) -> None:
         """All stages."""
@@ -83,19 +113,56 @@ class Deploy:
 
     def install(self) -> None:
         """The stages that end with running servers."""
-        self.inspect()
-        self.check_saved_plan()
-        self.replace_lost_members()
-        self.prepare_running_servers()
-        self.prepare()
+        for stage in self._installing_stages():
+            stage.run()
 
     def apply(self) -> None:
         """The stages for servers that run. They change no files or packages."""
         self.read_saved_plan()
         self.session.take_lock()
-        self.survey()
-        recovery.promote_first(self.session, self.recoveries)
+        for stage in self._applying_stages():
+            stage.run()
         self.converge()
+
+    def _installing_stages(self) -> tuple[_Stage, ...]:
+        return (
+            _Stage(self.inspect, self._preview_inspection),
+            _Stage.check(self.check_saved_plan),
+            _Stage(self.replace_lost_members, self._preview_lost_members),
+            _Stage.check(self.check_running_servers),
+            _Stage(self.prepare_running_servers),
+            _Stage(self.prepare),
+        )
+
+    def _applying_stages(self) -> tuple[_Stage, ...]:
+        return (
+            _Stage.check(self.survey),
+            _Stage(lambda: recovery.promote_first(self.session, self.recoveries), self.check_saved_plan),
+        )
+
+    def preview(self) -> ShardwrightError | None:
+        """Find out what the run would do, and keep that in the session. Returns the error that would end the run."""
+        session, refusal = self.session, None
+        installs = session.installed is not None
+        places = session.site.forecast() if installs else ()
+        session.preview = Preview(session.mode.placement, places)
+        try:
+            for stage in self._installing_stages() if installs else self._applying_stages():
+                stage.preview()
+            self._preview_convergence()
+        except ShardwrightError as error:
+            refusal = error
+        # The steps are shown beside a refusal, too: they help to decide.
+        plan, preview = self._plan, self._preview
+        if isinstance(plan, ServersSilent) and plan.silent < plan.asked:
+            preview = replace(preview, silent=plan.silent)
+        if not isinstance(plan, ShardwrightError):
+            preview = replace(preview, servers=plan)
+        elif not self.undecided:
+            steps, refusal = recovery.preview_recovery(session, self.recoveries, refusal, rescues=self.rescues)
+            preview = replace(preview, recovery=steps, has_data=bool(self.recoveries))
+        session.preview = replace(preview, error=refusal)
+        return refusal
 
     def read_saved_plan(self) -> None:
         """Read the reviewed plan, and refuse one that was made for another spec. Contacts nothing."""
@@ -107,14 +174,43 @@ class Deploy:
     def inspect(self) -> None:
         """Look at all hosts or pods, and refuse what can't be deployed there."""
         with self._rescuing(), importing_when_idle(_LATER_IMPORTS[self.session.environment.spec.mode]):
-            self.session.site.inspect()
+            try:
+                self.session.site.inspect()
+            except PlanError as refusal:
+                raise self._with_other_reasons(refusal) from None
         self.survey()
+
+    def _preview_inspection(self) -> None:
+        session, refusals = self.session, self._refusals_of_places
+        could_apply = bool(refusals) and not isinstance(self._plan, ShardwrightError)
+        if could_apply and self._is_for_apply:
+            refusals = [e for e in refusals if e.code not in _ADOPTED and not asks_for(e, HazardKind.TAKE_OVER)]
+            self.only_servers = not refusals
+        if refusals:
+            refusal = self._with_other_reasons(merged(refusals, subject="checks"))
+            if could_apply and session.request.command is Command.PLAN:
+                line = session.environment.worded(f"shardwright plan {ENVIRONMENT} --servers-only")
+                refusal.context["to plan for apply, which needs no login on the hosts"] = line
+            raise refusal
+        if not self.only_servers:
+            self.survey()
+
+    def _with_other_reasons(self, refusal: ShardwrightError) -> ShardwrightError:
+        """Add what the servers would refuse in the next run, once the hosts no longer refuse anything."""
+        if not leave_servers_in_reach(refusal.parts) or self.session.site.expected_supervisor() is None:
+            return refusal
+        refusals = self._refusals_of_servers(refusal.parts)
+        return as_one(refusals) if len(refusals) > len(refusal.parts) else refusal
 
     def survey(self) -> None:
         """If a server is down, find the newest copy of each shard. Refuse to go on if the user has to decide."""
         if recovery.needs_survey(self.session):
             self.recoveries = recovery.survey(self.session)
-            recovery.require_decision(self.session, self.recoveries)
+            try:
+                recovery.require_decision(self.session, self.recoveries)
+            except PlanError:
+                self.undecided = True
+                raise
 
     def check_saved_plan(self) -> None:
         """Refuse a reviewed plan that no longer fits the servers."""
@@ -134,30 +230,52 @@ class Deploy:
             session.site.inspect()
         self.recoveries = recovery.with_work_on_disks(self.recoveries)
 
-    def prepare_running_servers(self) -> None:
-        """Judge the new settings against the running servers, and make these accept the new password.
+    def _preview_lost_members(self) -> None:
+        if (healing := self.session.site.healing()) is None:
+            return
+        members = healing.forecast(self.recoveries)
+        if not members.settled or members.warnings:
+            self.session.preview = replace(self._preview, places=(*self._preview.places, members))
+        if members.errors:
+            raise merged(members.errors, subject="checks")
+
+    def check_running_servers(self) -> None:
+        """Judge the new settings and the plan against the running servers, and raise all refusals as one.
 
         This must happen before any file is written: a server that restarts reads whatever its file says.
+        """
+        if not self.only_servers and (refusals := self._refusals_of_servers(())):
+            raise as_one(refusals)
+
+    def _refusals_of_servers(self, earlier: Sequence[ShardwrightError]) -> list[ShardwrightError]:
+        session, refusals = self.session, [*earlier]
+        self.rewritten = session.site.rewriting()
+        if self.rewritten:
+            self.losing_modules = server_plan.check_new_files(session, self.rewritten, refusals)
+        supervisor = session.site.expected_supervisor()
+        if supervisor is None and refusals:  # the run ends anyway, so it says what else is known by now
+            supervisor = session.platform.supervisor
+        if supervisor is not None and not self.restores:
+            with collected(refusals):
+                server_plan.check_plan(
+                    session, None if self._has_plan_file else supervisor, knows_options=self.knows_options
+                )
+        return refusals
+
+    def prepare_running_servers(self) -> None:
+        """Make the running servers accept the new password, before any file has it.
 
         Raises:
-            ShardwrightError: a changed setting would harm data or clients and is not allowed; or a server accepts none
-                of the passwords, or refused the change. The session keeps the steps before that.
+            ShardwrightError: a server accepts none of the passwords, or refused the change. The session keeps the
+                steps before that.
         """
-        session = self.session
-        running = session.site.rewriting()
-        if not running:
+        if not self.rewritten:
             return
-        with session.context() as context:
-            rotation = context.rotation
-            assert rotation is not None
-            if context.certificates is not None:
-                context.certificates.refuse_lockout(running)
-            losing_modules = session.mode.refuse_harmful_settings(context, running)
+        with self.session.context() as context:
+            assert context.rotation is not None
             with context.recording_rotation():
-                rotation.admit(running, session.progress)
-            drop_module_commands(losing_modules, context)
-            if context.tls is not None:
-                context.tls.forecast(running)  # refuses settings that the servers do not know
+                context.rotation.admit(self.rewritten, self.session.progress)
+            drop_module_commands(self.losing_modules, context)
 
     def prepare(self) -> None:
         """Install the engine, write the configuration, and start the servers. The newest copy of each shard leads."""
@@ -177,6 +295,14 @@ class Deploy:
             if not self._rescue(obstacle) or obstacle.code not in recovery.SHARD_DOWN:
                 raise
             self._converge_once()
+
+    def _preview_convergence(self) -> None:
+        plan = self._plan
+        if isinstance(plan, ShardwrightError):
+            if not server_plan.awaits_servers(self.session, plan):
+                raise plan
+        elif refusal := missing_consent(plan.made.hazards, self.session.request.allow, "the plan"):
+            raise refusal
 
     def restore_spread(self) -> None:
         """After the loss of a machine, move replicas to one that has come, with a proof after each."""
@@ -203,11 +329,44 @@ class Deploy:
         """Whether the run fills shards from a backup."""
         return False
 
+    @property
+    def knows_options(self) -> bool:
+        """Whether `install` gets the same options as `converge`."""
+        return True
+
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
         save_moved_data(self.session, context, result)
         prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
+
+    @property
+    def _preview(self) -> Preview:
+        assert self.session.preview is not None
+        return self.session.preview
+
+    @property
+    def _refusals_of_places(self) -> list[ShardwrightError]:
+        return [error for place in self._preview.places for error in place.errors]
+
+    @property
+    def _is_for_apply(self) -> bool:
+        request = self.session.request
+        return request.command is Command.PLAN and HazardKind.TAKE_OVER not in request.allow
+
+    @property
+    def _has_plan_file(self) -> bool:
+        """A plan in a file has only the restarts that the servers' own answers call for."""
+        return self.session.request.out is not None or self.saved_plan is not None
+
+    @cached_property
+    def _plan(self) -> PlanPreview | ShardwrightError:
+        """The plan that a preview shows, or why there is none."""
+        obstacles = [e for e in self._refusals_of_places if self._is_for_apply or not asks_for(e, HazardKind.TAKE_OVER)]
+        try:
+            return server_plan.plan(self.session, restarts=not obstacles and not self._has_plan_file)
+        except ShardwrightError as error:
+            return error
 
     def _converge_once(self) -> None:
         self.session.find_servers()

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from shardwright.modes.replication.recovery import Recovery
     from shardwright.platforms.hosts.control.seed_files import SeedFiles
     from shardwright.platforms.survey_script import DiskVerb
+    from shardwright.ports import Supervisor
 
 
 class Site(Protocol):
@@ -37,6 +38,12 @@ class Site(Protocol):
 
     def rewriting(self) -> tuple[Seat, ...]:
         """The servers that may run; empty if `prepare` rewrites the configuration of none of them."""
+
+    def expected_supervisor(self) -> Supervisor | None:
+        """What tells now which servers will need a restart after `prepare`.
+
+        None if there is nothing to plan before that: it changes nothing, or has to start servers.
+        """
 
     def needs_survey(self) -> bool:
         """Whether the deployment may have data, and a server is down or keeps files aside. As of the last look."""

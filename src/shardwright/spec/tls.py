@@ -27,6 +27,9 @@ HOSTS_ONLY = {
     "peer_name": "remove it: a NetworkPolicy keeps others off the cluster bus",
 }
 """Fields that pods do not have, each with a hint."""
+_STOP_FIRST = (
+    ". If servers run without TLS, you must also stop them:  shardwright explain tls: Stop a cluster to change its TLS"
+)
 
 
 def check(draft: Draft) -> None:
@@ -45,10 +48,10 @@ def check(draft: Draft) -> None:
         hint = "remove one of them; clients that know Sentinels need no haproxy"
         draft.refuse("not-yet", ("haproxy",), "haproxy and tls", "one of them, in this version", hint, key=True)
     if draft.with_sentinels and (section.port_offset or section.plain):
-        hint = "remove port_offset and plain: Sentinels know each server by one port"
+        hint = f"remove port_offset and plain: Sentinels know each server by one port{_STOP_FIRST}"
         draft.refuse("not-with-sentinels", ("tls",), "a second port", "one port with mode: sentinel", hint)
     elif draft.standalone and (section.port_offset or section.plain):
-        hint = "remove port_offset and plain: only the nodes of a cluster can have two ports"
+        hint = f"remove port_offset and plain: only the nodes of a cluster can have two ports{_STOP_FIRST}"
         draft.refuse("not-standalone", ("tls",), "a second port", "one port with mode: standalone", hint)
     elif section.plain and not section.port_offset:
         hint = "write  port_offset: 100  beside it: a server with port 7000 then has port 7100 for TLS"

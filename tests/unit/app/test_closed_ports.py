@@ -8,8 +8,8 @@ import pytest
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.app.hosts import check_passwords
-from shardwright.app.plan import awaits_servers
 from shardwright.app.preview import Preview
+from shardwright.app.server_plan import awaits_servers
 from shardwright.errors import ServersSilent
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.placement import PlaceForecast, Placement

@@ -202,7 +202,9 @@ def test_the_owner_is_the_same_from_any_directory_and_checkout(tmp_path, monkeyp
         (checkout / top).mkdir(parents=True)
         spec = checkout / folder / "cluster.yml"
         spec.parent.mkdir(parents=True)
-        spec.write_text("name: cache\nengine: valkey\nmode: standalone\nhosts: [{name: one, address: 127.0.0.1}]\n")
+        spec.write_text(
+            "name: cache\nengine: valkey\nmode: standalone\nhosts: [{name: one, address: 127.0.0.1, connect: '@local'}]\n"
+        )
         for directory in (tmp_path, checkout, spec.parent):
             monkeypatch.chdir(directory)
             files.add(owner_without_session(load(spec)).file)

@@ -49,14 +49,6 @@ def test_a_server_that_was_started_with_another_layout(
     assert refused(environment, blueprint, replace(other, units=(), processes=(), listeners=())) == ()
 
 
-def test_a_renamed_host_is_refused_while_its_servers_run(
-    environment: Environment, blueprint: Blueprint, running: HostState
-) -> None:
-    data = replace(running.data_of("h1:6379"), mark="shardwright captured old-name 6379")
-    found = refused(environment, blueprint, replace(running, data=(("h1:6379", data),)))
-    assert "old-name" in only(found, "data-dir-of-another")
-
-
 REDIS_7_0 = "Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1"
 REDIS_7_4 = "Redis server v=7.4.1 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1"
 VALKEY_8 = "Valkey server v=8.1.1 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=1"
@@ -208,7 +200,7 @@ def test_another_user_over_data(environment: Environment, blueprint: Blueprint, 
     directories = tuple(replace(d, owner="cache") if d.path == data else d for d in blueprint.directories)
     text = only(refused(environment, replace(blueprint, directories=directories), running), "user-changed")
     assert "belongs to shardwright" in text
-    assert f"chown -R cache: {data}" in text
+    assert f"chown -R cache: {data.removesuffix('/6379')};" in text
 
 
 def test_a_directory_that_root_took_is_given_back(

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from shardwright.app.hosts import check_passwords, nodes_conf_copies
+from shardwright.app.refusals import is_about_an_edit, leave_servers_in_reach
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
@@ -41,20 +42,24 @@ def inspect_host(
     access.look(inspection)
     if needs_consent:
         access.ask_repository(inspection)
-    if errors := access.refusals(inspection):
+    errors = access.refusals(inspection)
+    if errors and not (needs_consent and all(map(is_about_an_edit, errors))):
         return errors
     # Only now, as it takes long. A plan that takes no old server over is meant for `apply`, which installs nothing.
     for_apply = session.request.command is Command.PLAN and HazardKind.TAKE_OVER not in session.request.allow
     installs = needs_consent and not (for_apply and old_servers(*inspection.blueprint_and_state))
-    if installs and access.ask_package_manager(inspection) and (errors := access.refusals(inspection)):
+    if installs and access.ask_package_manager(inspection):
+        errors = access.refusals(inspection)
+    if needs_consent and all(map(is_about_an_edit, errors)):
+        errors += access.missing_consents(inspection, (*session.request.allow, *allowed))
+    if not leave_servers_in_reach(errors):
         return errors
-    if needs_consent and (errors := access.missing_consents(inspection, (*session.request.allow, *allowed))):
-        return errors
-    access.judge(inspection)
+    if not errors:
+        access.judge(inspection)
     security = session.environment.spec.security
     if is_restoring(security) and instances_with_data(*inspection.blueprint_and_state):
-        return ()  # `rebuild.require_no_data` decides, once all hosts are known
-    return check_passwords.password_refusals(
+        return errors  # `rebuild.require_no_data` decides, once all hosts are known
+    return errors + check_passwords.password_refusals(
         inspection.spec, *inspection.blueprint_and_state, session.open_transport, security=security
     )
 

@@ -18,6 +18,7 @@ from shardwright.platforms.hosts.changes.removal import Removal, leftovers, rema
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.firewall.refusals import unreadable
 from shardwright.platforms.hosts.script_errors import subject
+from shardwright.platforms.hosts.state.marks import mixed_deployments
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.unnamed_servers import removal_refusals
 
@@ -69,11 +70,12 @@ class HostRemoval(Job[HostChange]):
         return [change for change in changes if change.stage is stage]
 
     def _hazards(self) -> tuple[Hazard, ...]:
-        """A removal that is to keep the data asks before it loses some."""
-        if self._with_data:
-            return ()
+        """A removal asks before it stops another deployment. One that is to keep the data asks before it loses some."""
         session = self.hosts.session
         hosts = [host.blueprint_and_state for host in self.hosts.included]
+        foreign = tuple(mixed_deployments(hosts))
+        if self._with_data:
+            return foreign
         servers = [server.seat for blueprint, _ in hosts for server in blueprint.servers]
         running = [
             server.seat
@@ -83,7 +85,7 @@ class HostRemoval(Job[HostChange]):
         ]
         refuse_hidden_keys(session, running)
         lost_files = hazards_of_stopping(session, servers, losses_of(session))
-        return (*lost_files, *unsaved_writes(session.environment.spec, running))
+        return (*foreign, *lost_files, *unsaved_writes(session.environment.spec, running))
 
     def _refusals(self, host: HostInspection) -> Iterable[ShardwrightError]:
         if errors := removal_refusals(host.spec, *host.blueprint_and_state):

@@ -17,8 +17,10 @@ from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
+from shardwright.app.refusals import is_about_an_edit
 from shardwright.app.session import NewSession
-from shardwright.errors import ShardwrightError
+from shardwright.errors import ShardwrightError, merged
+from shardwright.model.consent import missing_consent
 from shardwright.model.disk import Disk
 from shardwright.model.drill import DrillTarget
 from shardwright.model.hazard_kind import HazardKind
@@ -32,13 +34,14 @@ from shardwright.model.wording import count
 from shardwright.modes.mode import RunResult
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes.actions import InstallPackages
-from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program
+from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program, with_coming_program
 from shardwright.platforms.hosts.changes.removal import (
     unused_certificates,
 )
 from shardwright.platforms.hosts.control.bus_prober import ShellProber
 from shardwright.platforms.hosts.control.compare import compare, merged_drift
 from shardwright.platforms.hosts.control.connections import Connections
+from shardwright.platforms.hosts.control.deployment_id import write_deployment_id
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.key_record import write_key_record
@@ -51,7 +54,7 @@ from shardwright.platforms.hosts.control.try_guards import try_guards
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.platforms.hosts.state import moved_names, preflight, unseen_parts
+from shardwright.platforms.hosts.state import marks, moved_names, preflight, saved_layout, unseen_parts
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_findings import host_notes, warning_lines
 from shardwright.platforms.hosts.state.left_data import empty_start
@@ -191,11 +194,15 @@ class HostSite(RunHosts):
 
     def inspect(self) -> None:
         """See `Site.inspect`. If anything is to be changed, the hosts' warnings come before that."""
-        with self._same_names():
+        refusals: Sequence[ShardwrightError] = ()
+        try:
             self.check_each(needs_consent=True)
-        self._refuse_across_hosts()
-        if error := takeover.refusal(self.session, self.inspections):
-            raise error
+        except ShardwrightError as error:
+            refusals = error.parts
+        if refusals := self._with_shared_refusals(refusals):
+            raise merged(refusals, subject="checks or changes")
+        if takeover_refusal := takeover.refusal(self.session, self.inspections):
+            raise takeover_refusal
         if check_passwords.config_changes(self.inspections):
             running = check_passwords.running_seats(self.included, self.session.environment.servers)
             check_passwords.require_contact(running, self.session.transport)
@@ -214,23 +221,44 @@ class HostSite(RunHosts):
 
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
-        with self._same_names():
-            places = tuple(run_parallel(lambda host: self._forecast(host), self.included))
-        self._refuse_across_hosts()
+        places = [*run_parallel(self._forecast, self.included)]
+        own = [error for place in places for error in place.errors]
+        refusals = self._with_shared_refusals(own)
         if error := takeover.refusal(self.session, self.inspections):
-            return (replace(places[0], refusals=(*places[0].refusals, error)), *places[1:])
-        return places
+            refusals.append(error)
+        places = [replace(place, refusals=tuple(e for e in place.refusals if e in refusals)) for place in places]
+        shared = [error for error in refusals if error not in own]
+        return replace(places[0], refusals=(*places[0].refusals, *shared)), *places[1:]
 
-    def _refuse_across_hosts(self) -> None:
-        """Reject what no single host can know."""
+    def _with_shared_refusals(self, own: Sequence[ShardwrightError]) -> list[ShardwrightError]:
+        """Add what no single host can know to the hosts' `own` refusals."""
+        self._refuse_moved_names()
+        if not all(map(is_about_an_edit, own)):
+            return [*own]
+        spec = self.access.spec
         seen = [host.blueprint_and_state for host in self.included if host.state]
-        if error := stale_sentinels(starmap(saved_roles, seen)) or older_engines(starmap(host_engine, seen)):
-            raise error
         allowed = set(self.session.request.allow).union(*self.allowed_on.values())
-        needs_own_data = HazardKind.STARTS_EMPTY not in allowed and not is_restoring(self.access.spec.security)
-        if needs_own_data and (error := empty_start(seen)):
-            raise error
-        refuse_missing_sentinels(self.session, self.included, self._left_out)
+        needs_own_data = HazardKind.STARTS_EMPTY not in allowed and not is_restoring(spec.security)
+        # While servers run in their directories, those under a former path are only leftovers.
+        has_moved = needs_own_data and not any(starmap(instances_with_data, seen))
+        data = saved_layout.saved_data(seen, former_paths=has_moved)
+        if error := saved_layout.other_mode(spec, data):  # the others are its effects, and a rebuild ends them all
+            return [error]
+        shared = (
+            stale_sentinels(starmap(saved_roles, seen)),
+            older_engines(starmap(host_engine, seen)),
+            empty_start(seen) if needs_own_data else None,
+            *saved_layout.other_bus_ports(spec, data),
+            *saved_layout.other_primary_name(spec, seen),
+        )
+        known = {error.code for error in own}
+        refusals = [*own, *(error for error in shared if error is not None and error.code not in known)]
+        foreign = [*marks.mixed_deployments(seen)] or [*marks.doubtful_renames(seen)]
+        if error := missing_consent(foreign, allowed, "the deploy"):
+            refusals.append(error)
+        if not refusals:
+            refuse_missing_sentinels(self.session, self.included, self._left_out)
+        return refusals
 
     @contextmanager
     def _same_names(self) -> Iterator[None]:
@@ -285,6 +313,17 @@ class HostSite(RunHosts):
         if not check_passwords.config_changes(self.inspections) and not self.session.environment.spec.from_inventory:
             return ()
         return check_passwords.running_seats(self.inspections, self.session.environment.servers)
+
+    def expected_supervisor(self) -> HostsSupervisor | None:
+        """See `Site.expected_supervisor`."""
+        hosts = self._observed()
+        for _, blueprint, state in hosts:
+            if not all(is_running(one, state, blueprint.manager) for one in blueprint.instances):
+                return None
+        if not any(host.wanted().changes for host in self.included):
+            return None
+        later = tuple(ObservedHost(spec, wanted, with_coming_program(wanted, state)) for spec, wanted, state in hosts)
+        return HostsSupervisor(self._shell, lambda: later)
 
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`."""
@@ -355,6 +394,14 @@ class HostSite(RunHosts):
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
         self.finish_hosts(proof.identities, changed=proof.changed, whole=not self._left_out)
+        self.mark_data()
+
+    def mark_data(self) -> None:
+        """After a proof with all hosts, note in their data directories that they belong together."""
+        if self._left_out:
+            return
+        for failure in write_deployment_id(self.included, self._shell):
+            self.session.warn(f"the next deploy tries again to mark the data as this deployment's: {failure}")
 
     def finish_hosts(self, identities: Mapping[Seat, str], *, changed: bool, whole: bool) -> None:
         """Do `finish` with the facts of a proof.

@@ -47,6 +47,7 @@ from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
+from shardwright.ports import Supervisor
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
@@ -164,6 +165,17 @@ class PodSite:
             seats = tuple(dict.fromkeys((*servers.nodes, *servers.spares, *running)))
             self.session.environment = replace(self.session.environment, seats=seats)
         return running
+
+    def expected_supervisor(self) -> Supervisor | None:
+        """See `Site.expected_supervisor`.
+
+        The reconciler goes on, so that a consent which nobody gives holds up no repair. And with `expose`, the plan
+        needs addresses that only `prepare` gets.
+        """
+        platform = self.platform
+        if self._rollout is None or not self._unchanged or platform.unattended or pods_of(platform.spec).expose:
+            return None
+        return platform.supervisor_after(self._rollout)
 
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`. It asks only if no inspection is current, or to find the servers' addresses."""

@@ -16,7 +16,10 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.wording import count, listed
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 
-_IF_OURS = "put its host back into cluster.yml, with `leaving: true` to remove it from the cluster"
+_IF_OURS = (
+    "put its host or port back into cluster.yml, and shrink first: lower shards or replicas, or set `leaving: true` on "
+    "the host, and deploy; then take out that host, or the ports of the spares"
+)
 
 
 def who_owns_slots(state: ClusterState, strangers: Sequence[StrangerState]) -> str:

@@ -202,12 +202,14 @@ def _live_strangers(state: ClusterState) -> None:
                 f"{members} still believe that {stranger.id[:8]} is alive, but another node now answers at its address",
                 hint="wait a node timeout, until they have noticed, then run again",
             )
-        raise PlanError(
+        refusal = PlanError(
             "belongs-to-another-cluster",
             f"{members} know the node {stranger.id[:8]} at {stranger.address}:{stranger.port}, which owns "
             f"{len(stranger.slots):,} slots\n{who_owns_slots(state, running)}",
             hint=f"if its machine has just died, wait for the failover, and run again; {parting_hint(running)}",
         )
+        refusal.may_pass = bool(still_settling(state))
+        raise refusal
 
 
 def _two_clusters(topology: Topology, state: ClusterState) -> None:

@@ -335,7 +335,14 @@ class _Doors:
 def refused(seats: Sequence[Seat], security: Security, who: str = "") -> ObservationError:
     """The error ``password-refused``: running servers reject every login in `cluster.yml`."""
     fields = " or ".join([*(f"security.{name.value}" for name in passwords(security)), *_named(security)])
-    fields = fields or "access without a password"
+    if not fields:
+        hint = (
+            "give the servers' password as security.password. To do without one: with the old cluster.yml, stop the "
+            f"cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  and deploy "
+            "with the new one"
+        )
+        text = f"{who}{_listed(seats)} refused access without a password"
+        return ObservationError("password-refused", text, hint=hint)
     return ObservationError(
         "password-refused",
         f"{who}{_listed(seats)} refused {fields}",

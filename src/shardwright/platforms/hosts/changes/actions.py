@@ -105,6 +105,13 @@ class AcceptMove:
 
 
 @dataclass(frozen=True, slots=True)
+class RenameMark:
+    """Write the host's new name into the mark of a data directory."""
+
+    instance: Instance
+
+
+@dataclass(frozen=True, slots=True)
 class Relabel:
     """Give files and directories the SELinux labels that the host's policy names for their paths."""
 
@@ -161,6 +168,7 @@ Action = (
     | EnableInstances
     | MarkInstances
     | AcceptMove
+    | RenameMark
     | Relabel
     | ReloadManager
     | Remove

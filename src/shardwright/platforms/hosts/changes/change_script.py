@@ -35,6 +35,7 @@ from shardwright.platforms.hosts.changes.actions import (
     ReloadManager,
     Remove,
     RemovePolicy,
+    RenameMark,
     RestartInstances,
     Seed,
     StartInstances,
@@ -47,6 +48,7 @@ from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.service_commands import data_pattern, log_pattern, restart_calls, start_seconds
 from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.state.host_questions import dpkg_bounds, engine_bounds, script_text
+from shardwright.platforms.hosts.state.marks import mark_of
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.takeover import script as takeover
@@ -106,6 +108,7 @@ def batch_script(changes: Sequence[Change], blueprint: Blueprint, family: str, l
     names += repository_scripts(family) if any(isinstance(c.action, InstallFromRepository) for c in changes) else ()
     library = [script_text(name) for name in names]
     library += [seed_library(blueprint)] if any(isinstance(c.action, Seed) for c in changes) else []
+    library += [marks_library(blueprint)] if any(isinstance(c.action, RenameMark) for c in changes) else []
     if any(isinstance(c.action, FirewallChange) for c in changes):
         library += [f"proof_file={shlex.quote(Names.of(blueprint).proof_file)}", script_text("firewall.sh")]
     if any(isinstance(c.action, TryModules) for c in changes):
@@ -126,8 +129,17 @@ def repository_scripts(family: str) -> tuple[str, str]:
 
 def seed_library(blueprint: Blueprint) -> str:
     """The shell functions of `Seed`."""
+    return _with_user(blueprint, "seed.sh")
+
+
+def marks_library(blueprint: Blueprint) -> str:
+    """The shell functions that write the marks in data directories."""
+    return _with_user(blueprint, "marks.sh")
+
+
+def _with_user(blueprint: Blueprint, name: str) -> str:
     user = shlex.quote(blueprint.user.name if blueprint.user else "")
-    return f"user={user}\n{render('sh/as_user.sh', {})}\n{script_text('seed.sh')}"
+    return f"user={user}\n{render('sh/as_user.sh', {})}\n{script_text(name)}"
 
 
 def read_result(lines: Iterable[str], changes: Sequence[Change], ok: bool, errors: Iterable[str]) -> BatchResult:
@@ -218,6 +230,9 @@ class _Writer:
                 return self._call("step", number, *words)
             case TryModules():
                 return self._call("step", number, *trial_words(self.blueprint))
+            case RenameMark(instance):
+                note, mark = f"{instance.config.removesuffix('.conf')}.expected", mark_of(self.blueprint, instance)
+                return self._call("step", number, "rename_mark", instance.data, note, mark)
             case Relabel(paths):
                 return self._call("try", number, "relabel", *paths)
             case ReloadManager():

@@ -39,6 +39,7 @@ from shardwright.platforms.hosts.changes.actions import (
     Relabel,
     ReloadManager,
     RemovePolicy,
+    RenameMark,
     StartInstances,
     TakeOver,
     TryModules,
@@ -49,6 +50,7 @@ from shardwright.platforms.hosts.repository.changes import install_from_reposito
 from shardwright.platforms.hosts.repository.channel import repository_of
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
+from shardwright.platforms.hosts.state.marks import former_name
 from shardwright.platforms.hosts.state.model import HostState, PathState
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.offers import install_text
@@ -127,6 +129,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
         *_files((*files, *_ways_back(blueprint, state)), state),
+        *_renamed_marks(blueprint, state),
         *_labels(state),
         *_kernel(blueprint, state),
         *_services(blueprint, state, files),
@@ -274,6 +277,14 @@ def _ways_back(blueprint: Blueprint, state: HostState) -> Iterator[File]:
             yield way_back(blueprint, instance)
 
 
+def _renamed_marks(blueprint: Blueprint, state: HostState) -> Iterator[Change]:
+    """They belong in the batch that writes the guard: it starts no server whose mark names another host."""
+    for instance in blueprint.instances:
+        if name := former_name(blueprint, instance, state):
+            text = f"rename the host {name} to {blueprint.host} in the mark of {instance.data}"
+            yield Change(Stage.FILES, text, RenameMark(instance))
+
+
 def _labels(state: HostState) -> Iterator[Change]:
     if paths := tuple(path for path, _, _ in state.mislabeled):
         more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
@@ -367,6 +378,18 @@ def awaits_program(blueprint: Blueprint, state: HostState) -> tuple[str, ...]:
     new = any(isinstance(change.action, InstallBundle | InstallPackages) for change in _engine(blueprint, state))
     running = (i for i in blueprint.servers if is_running(i, state, blueprint.manager))
     return tuple(i.name for i in running if new or binary_changed(i, blueprint, state))
+
+
+def with_coming_program(blueprint: Blueprint, state: HostState) -> HostState:
+    """The state as `binary_changed` would see it once the engine is installed."""
+    source = blueprint.engine.source
+    if isinstance(source, BundleSource) and state.bundle_current not in _names(source.target):
+        # After an upgrade that has restarted nothing, the servers still run the bundle that comes back.
+        running = [process.binary for process in state.processes if process.binary.startswith(f"{source.target}/")]
+        return replace(state, engine="", server=running[0] if running else source.target)
+    if isinstance(source, PackageSource) and not engine_fits(blueprint, state):
+        return replace(state, engine="", server=f"{blueprint.engine.server} (to be installed)")
+    return state
 
 
 def _accepted_hashes(content: str) -> tuple[str, ...]:

@@ -20,9 +20,10 @@ from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.power import is_busy
 from shardwright.platforms.hosts.firewall.changes import removal_changes
 from shardwright.platforms.hosts.repository.changes import remove_pins
-from shardwright.platforms.hosts.state.data_directories import instances_with_data, mark_of
+from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_questions import data_note_path, parent
 from shardwright.platforms.hosts.state.left_data import left_data
+from shardwright.platforms.hosts.state.marks import mark_of
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
 from shardwright.spec.model import ServiceManager

@@ -176,14 +176,16 @@ one_instance() { # name|config|data|started|pidfile
   say data "$name" "$field"
   [ ! -d "$data" ] || stat -c "size$tab$name$tab%n$tab%s" -- "$data/dump.rdb" "$data/nodes.conf" "$data/appendonly.aof"
   if read_theirs "$data/.shardwright-node"; then say mark "$name" "$first"; fi
-  has_pidfile=
+  mark=$first has_pidfile='' runs=yes
   if read_theirs "$pidfile"; then has_pidfile=yes; fi
   pid=$first
   if [ -z "$has_pidfile" ] || [ ! -d "/proc/$pid" ]; then
+    runs=
     for snapshot in "$data/dump.rdb" "$data"/appendonlydir/*.base.rdb; do
       [ -s "$snapshot" ] && say written "$name" "$(with_file "$snapshot" head -c 99 | tr -c ' -~' ' ')" && break
     done
   fi
+  [ -z "$mark" ] || saved_data "$data" "$mark" "$runs"
   for manifest in "$data"/appendonlydir/*.manifest; do
     [ ! -s "$manifest" ] || say manifest "$name"
   done
@@ -198,7 +200,7 @@ one_instance() { # name|config|data|started|pidfile
     END { if (v != "") print "appendonly\t" n "\t" v; if (plain != "") print "clients\t" n "\t" plain "\t" tls + 0 }' "$config"
   # shellcheck disable=SC2016  # for awk
   with_file "$data/started.conf" awk -v n="$name" '/^# mode: standalone$/ { alone = 1 } /^(replicaof|slaveof) / { follows = 1 }
-    /^sentinel monitor / { gsub(/"/, ""); print "saved-primary\t" n "\t" $4 "\t" $5 }
+    /^sentinel monitor / { gsub(/"/, ""); print "saved-primary\t" n "\t" $4 "\t" $5 "\t" $3 }
     END { if (alone && !follows) print "alone\t" n }'
   with_file "$data/.shardwright-running" layout
   if [ -n "$has_pidfile" ]; then
@@ -230,8 +232,10 @@ part_instance() { one_instance "$instance"; }
 beside() { # <a configuration>: what the guard noted beside the configurations, of ports that are not asked for, too
   for note in "${1%/*}"/*.expected; do
     [ -f "$note" ] || continue
+    read_first "$note"
     note=${note##*/}
-    say adopted "${note%.expected}"
+    case $first in 'shardwright '*) ;; *) first= ;; esac
+    say adopted "${note%.expected}" "$first"
   done
   for note in "${1%/*}"/*.old-server; do
     read_first "$note" || continue
@@ -416,6 +420,7 @@ one_process() {
     set -- "$@" "$field"
   done
   say process "$pid" "$@"
+  case $SW_INSTANCES in *"|$directory|"*) ;; *) [ -z "$mark" ] || saved_data "$directory" "$5" '' ;; esac
   [ -n "$mark" ] || [ -z "$version" ] || { origin && data_disk; }
   [ -z "$version" ] || cgroup_limits "/proc/$pid/cgroup" /sys/fs/cgroup
 }

@@ -13,7 +13,9 @@ former_roots() { # where the data was last: by the configurations; after a remov
 part_marked() { # the directory $instance with its mark, if it has data
   for file in dump.rdb appendonly.aof appendonlydir/appendonly.aof.manifest; do
     [ -s "$instance/$file" ] || continue
-    if read_theirs "$instance/.shardwright-node"; then say marked-data "$instance" "$first"; fi
+    read_theirs "$instance/.shardwright-node" || return 0
+    say marked-data "$instance" "$first"
+    saved_data "$instance" "$first" ''
     return 0
   done
 }

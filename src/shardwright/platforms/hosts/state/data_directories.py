@@ -8,13 +8,14 @@ of its server.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
+from shardwright.platforms.hosts.state.marks import former_name, mark_of
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.storage.mounted_exports import instances_on, other_export
@@ -24,11 +25,6 @@ from shardwright.server.limits import COPY_FIRST
 DELETED = " (deleted)"
 """What Linux appends to the path of a deleted file or directory that is still in use."""
 _SERVER = re.compile(r"(redis|valkey|keydb)-(server|check-rdb|check-aof)")
-
-
-def mark_of(blueprint: Blueprint, instance: Instance) -> str:
-    """The text with which the guard marks the instance's data directory."""
-    return f"shardwright {blueprint.cluster} {blueprint.host} {instance.endpoint.port}"
 
 
 def foreign_data(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
@@ -116,19 +112,21 @@ def busy_mounts(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Sh
             )
 
 
-def marked_for_others(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
-    """An error for each directory that the guard has marked for another server.
-
-    A server that runs is no exception: after its host was renamed, the guard would refuse its next start.
-    """
+def marked_for_others(
+    who: str, blueprint: Blueprint, state: HostState, hosts: Collection[str]
+) -> Iterator[ShardwrightError]:
+    """An error for each directory that the guard has marked for another server. `hosts` are the names in the spec."""
     for instance in blueprint.servers:
         found, wanted = state.data_of(instance.name).mark, mark_of(blueprint, instance)
-        if found and found != wanted:
+        former = former_name(blueprint, instance, state)
+        is_renamed = bool(former) and former not in hosts
+        if found and found != wanted and not is_renamed:
             yield PlanError(
                 "data-dir-of-another",
                 f"{who}: {instance.data} is marked '{found}', wanted '{wanted}'",
                 hint="mount the right file system there, or put name, host and port back in cluster.yml; each server "
-                "needs a directory of its own",
+                "needs a directory of its own. To rename a host, deploy with its old name first, and give that name to no "
+                "other host in the same deploy",
             )
 
 

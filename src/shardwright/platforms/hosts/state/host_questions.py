@@ -43,7 +43,16 @@ def look_script(blueprints: Iterable[Blueprint]) -> str:
     blueprints = tuple(blueprints)
     asked = _questions(blueprints)
     settings = "\n".join(f"{name}={shlex.quote(value)}; export {name}" for name, value in asked.items())
-    names = ("other_users.sh", "reason.sh", "selinux.sh", "program.sh", "other_starts.sh", "left_data.sh", "gather.sh")
+    names = (
+        "other_users.sh",
+        "reason.sh",
+        "selinux.sh",
+        "program.sh",
+        "other_starts.sh",
+        "saved_data.sh",
+        "left_data.sh",
+        "gather.sh",
+    )
     gather = shlex.quote("".join(map(script_text, names)))
     return f'{settings}\nSELF={gather}; export SELF\n{_firewall(blueprints[0])}\nsh -c "$SELF" gather main\n'
 

@@ -7,31 +7,34 @@ one gets its data from the others, and an old directory is only what a shrink ha
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from shardwright.errors import PlanError
 from shardwright.model.wording import listed
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
 from shardwright.platforms.hosts.state.host_questions import parent
+from shardwright.platforms.hosts.state.marks import marked_host
 from shardwright.platforms.hosts.state.model import HostState
-from shardwright.platforms.hosts.state.refused_changes import other_ports_hint
+from shardwright.platforms.hosts.state.refused_changes import rebuild_hint
 from shardwright.platforms.hosts.state.running_instances import is_running
 
 _OR_EMPTY = "To start empty and leave that data where it is: --data allow=starts-empty"
 
 
-def left_data(blueprint: Blueprint, state: HostState) -> dict[str, int]:
-    """The directories with data of this host's servers that `cluster.yml` no longer names, each with its port."""
+def left_data(blueprint: Blueprint, state: HostState, other_hosts: Collection[str] = ()) -> dict[str, int]:
+    """The directories with data of this host's servers that `cluster.yml` no longer names, each with its port.
+
+    On a local disk, the mark may have an earlier name of the host.
+    """
     in_use = {instance.data for instance in blueprint.instances}
     ports = {}
     for directory, mark in state.marked_data:
-        owner, _, port = mark.rpartition(" ")
-        if (
-            owner == f"shardwright {blueprint.cluster} {blueprint.host}"
-            and port.isdecimal()
-            and directory not in in_use
-        ):
+        port = mark.rpartition(" ")[2]
+        host = marked_host(mark, blueprint.cluster, int(port)) if port.isdecimal() else ""
+        if not host or directory in in_use:
+            continue
+        if host == blueprint.host or not (host in other_hosts or state.saved_in(directory).exported):
             ports[directory] = int(port)
     return ports
 
@@ -41,17 +44,18 @@ def empty_start(hosts: Sequence[tuple[Blueprint, HostState]]) -> PlanError | Non
     for blueprint, state in hosts:
         if any(is_running(server, state, blueprint.manager) for server in blueprint.servers):
             return None
+    names = {blueprint.host for blueprint, _ in hosts}
     for blueprint, state in hosts:
-        if error := _on_host(blueprint, state):
+        if error := _on_host(blueprint, state, names):
             return error
     return None
 
 
-def _on_host(blueprint: Blueprint, state: HostState) -> PlanError | None:
+def _on_host(blueprint: Blueprint, state: HostState, names: Collection[str]) -> PlanError | None:
     full = instances_with_data(blueprint, state)
     empty = {server.endpoint.port: server for server in blueprint.servers if server not in full}
     named = {instance.endpoint.port for instance in blueprint.instances}
-    directories = left_data(blueprint, state)
+    directories = left_data(blueprint, state, names)
     has_data = f"{blueprint.host}: {blueprint.cluster} has its data in"
 
     if moved := [directory for directory, port in directories.items() if port in empty]:
@@ -71,6 +75,6 @@ def _on_host(blueprint: Blueprint, state: HostState) -> PlanError | None:
         return PlanError(
             "ports-moved",
             f"{has_data} {listed(unnamed)}, and cluster.yml now wants {listed(new_servers)}, which would start empty",
-            hint=f"put the ports back, and deploy. {other_ports_hint(blueprint.cluster)}. {_OR_EMPTY}",
+            hint=f"put the ports back. {rebuild_hint(blueprint.cluster)}. {_OR_EMPTY}",
         )
     return None

@@ -145,6 +145,27 @@ class DataState:
 
 
 @dataclass(frozen=True, slots=True)
+class SavedData:
+    """What a marked data directory says about the deployment that has written it.
+
+    Attributes:
+        sharded: whether a node of a cluster has run there.
+        single: whether a server has run there alone, or under Sentinels.
+        bus_port: that of the node; 0 if it is not known, or the node runs.
+        exported: whether it was on NFS. Not known while its server runs.
+        deployment: the ID of the deployment; empty before its first proof.
+        mark: see `DataState`.
+    """
+
+    sharded: bool = False
+    single: bool = False
+    bus_port: int = 0
+    exported: bool = False
+    deployment: str = ""
+    mark: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class NodesState:
     """The `nodes.conf` of a server, and its saved copy, as the guard reports them.
 
@@ -265,6 +286,9 @@ class HostState:
         restoring: instances that keep clients out, because a backup is being restored into them.
         trust: the CAs that the servers trust, and the host's certificate, as PEM; empty without TLS.
         adopted: ports of all servers of this cluster that a deploy has set up on the host, as the guard has noted them.
+        expected_marks: for each of these ports, the mark that the guard has given its directory.
+        saved_data: by path, the marked directories of the instances, of `marked_data`, and of other running servers.
+        primary_names: the name of a Sentinel, and a name under which it watches a primary.
         marked_data: path and mark of each directory with data, below the present and the former `paths.data`. Only
             looked for if a server has never run in its directory.
         origins: by process ID, what runs the servers that no deploy has started.
@@ -347,6 +371,9 @@ class HostState:
     restoring: tuple[str, ...] = ()
     trust: tuple[str, str] = ("", "")
     adopted: tuple[int, ...] = ()
+    expected_marks: tuple[tuple[int, str], ...] = ()
+    saved_data: tuple[tuple[str, SavedData], ...] = ()
+    primary_names: tuple[tuple[str, str], ...] = ()
     marked_data: tuple[tuple[str, str], ...] = ()
     origins: tuple[tuple[int, Origin], ...] = ()
     starters: tuple[Starter, ...] = ()
@@ -411,6 +438,10 @@ class HostState:
     def unit(self, name: str) -> UnitState:
         """The state of a service; empty if it was not inspected."""
         return dict(self.units).get(name, UnitState())
+
+    def saved_in(self, directory: str) -> SavedData:
+        """What a data directory says; nothing if it has no mark."""
+        return next((saved for path, saved in self.saved_data if path == directory), SavedData())
 
     def data_of(self, instance: str) -> DataState:
         """The files in the data directory of the instance with this name."""

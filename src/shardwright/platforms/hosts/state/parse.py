@@ -23,6 +23,7 @@ from shardwright.platforms.hosts.state.model import (
     Origin,
     PathState,
     ProcessState,
+    SavedData,
     Starter,
     UnitState,
 )
@@ -84,6 +85,11 @@ def _origin(row: list[str], disks: Mapping[str, str]) -> Origin:
     )
 
 
+def _saved_data(row: list[str]) -> SavedData:
+    _, kinds, bus_port, exported, deployment, mark, *_ = row
+    return SavedData("sharded" in kinds, "single" in kinds, _number(bus_port), bool(exported), deployment, mark)
+
+
 def _starter(row: list[str]) -> Starter:
     kind, name, names, ports, servers, *_ = row
     numbers = frozenset(map(_number, ports.split())) - {0}
@@ -129,6 +135,9 @@ class _Reader:
             stale=tuple(r[0] for r in self.all("stale")),
             restoring=tuple(r[0] for r in self.all("restoring")),
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),
+            expected_marks=tuple((_number(r[0]), r[1]) for r in self.all("adopted")),
+            saved_data=tuple((r[0], _saved_data(r)) for r in self.all("saved-data")),
+            primary_names=tuple((r[0], r[3]) for r in self.all("saved-primary") if r[3]),
             marked_data=tuple((r[0], r[1]) for r in self.all("marked-data")),
             origins=tuple((_number(r[0]), _origin(r, data_disks)) for r in self.all("origin")),
             starters=tuple(dict.fromkeys(map(_starter, self.all("starter")))),

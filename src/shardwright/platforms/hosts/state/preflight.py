@@ -18,7 +18,6 @@ from shardwright.platforms.hosts.script_errors import subject, sudo_rule
 from shardwright.platforms.hosts.state.data_directories import (
     busy_mounts,
     deleted_directory,
-    mark_of,
     marked_for_others,
     servers_without_directory,
     shared_directories,
@@ -27,12 +26,18 @@ from shardwright.platforms.hosts.state.engine_program import engine_program_refu
 from shardwright.platforms.hosts.state.engine_support import unsupported
 from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
+from shardwright.platforms.hosts.state.marks import marked_host
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.module_files import module_refusals
 from shardwright.platforms.hosts.state.neighbours import neighbour_units
 from shardwright.platforms.hosts.state.noexec import noexec_refusals
 from shardwright.platforms.hosts.state.offers import offer_refusals, package_downgrades
-from shardwright.platforms.hosts.state.refused_changes import data_elsewhere, engine_paths, refused_changes
+from shardwright.platforms.hosts.state.refused_changes import (
+    data_elsewhere,
+    engine_paths,
+    rebuild_hint,
+    refused_changes,
+)
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
@@ -71,7 +76,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
         *_ports(who, blueprint, state),
         *takeover.refusals(who, blueprint, state),
         *busy_mounts(who, blueprint, state),
-        *marked_for_others(who, blueprint, state),
+        *marked_for_others(who, blueprint, state, {one.name for one in spec.hosts}),
         *shared_directories(who, blueprint, state),
     ]
     return (*found, *refused_changes(who, blueprint, state), *_services(who, blueprint, state))
@@ -255,7 +260,7 @@ def _ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardwr
                 taken.setdefault(holders[0], []).append(port)
         for pid, ports in taken.items():
             process = state.process(pid)
-            if process is not None and process.mark == mark_of(blueprint, instance):
+            if process is not None and marked_host(process.mark, blueprint.cluster, instance.endpoint.port):
                 yield data_elsewhere(who, instance, process.directory)
             elif process is not None and pid in homeless:
                 yield deleted_directory(who, instance, process)
@@ -295,8 +300,8 @@ def _port_taken(who: str, instance: Instance, ports: list[int], pid: int | None,
             "port-of-another-cluster",
             f"{who}: port {ports[0]} is wanted by {instance.name} and held by a server of the cluster {marked[0]} (pid "
             f"{pid}), whose data is in {process.directory}",
-            hint=f"if this is that cluster under a new name: write name: {marked[0]} again, as files and data carry "
-            "it; else give other ports in cluster.yml, or remove that cluster with its own spec",
+            hint="if that is another cluster, give other ports in cluster.yml. If it is this one under a new name, "
+            f"write name: {marked[0]} again, as files and data carry it. {rebuild_hint(marked[0])}",
         )
     program = (
         f"pid {pid}, {process.program}" if process else f"pid {pid}" if pid else "a process that shardwright can't see"

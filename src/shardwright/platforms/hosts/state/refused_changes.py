@@ -31,10 +31,8 @@ from shardwright.spec.model import Mode, ServiceManager
 from shardwright.spec.sentinel import PORT_DISTANCE
 
 PRODUCTS = ("redis", "valkey")
-STOP_FIRST = (
-    f"stop the cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  "
-    "and deploy again"
-)
+_STOP = f"stop the cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers"
+STOP_FIRST = f"{_STOP}  and deploy again"
 
 
 def refused_changes(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
@@ -64,17 +62,18 @@ def _moved_ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[S
             "ports-moved",
             f"{who}: {blueprint.cluster} has servers there on {_listed(others)}, which cluster.yml does not name, and "
             f"wanted are new ones on {_listed(new)}: a deploy would create a second, empty cluster",
-            hint=f"put the ports back. {other_ports_hint(blueprint.cluster)}",
+            hint=f"put the ports back. {rebuild_hint(blueprint.cluster)}",
         )
 
 
-def other_ports_hint(cluster: str) -> str:
-    """How to take the data to other ports. Moving the directories is not enough: members know each other by port."""
+def rebuild_hint(cluster: str) -> str:
+    """The steps for a change that the data directories can't follow. A backup under other ports must be named."""
     return (
-        "To take the data to other ports, stop the clients, and run with the old ports:  "
-        f"shardwright backup create {ENVIRONMENT} --to port-change  and if that succeeds:  "
-        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}  then with the new ports:  "
-        f"shardwright deploy {ENVIRONMENT} --data from_backup=port-change  (without a password: deploy, then restore)"
+        "To change it, rebuild from a backup. With the old cluster.yml, deploy if the servers are stopped, stop the "
+        f"clients, and run:  shardwright backup create {ENVIRONMENT} --to moving  and if that succeeds:  "
+        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}  Then with the new file, and the folder that "
+        f"the backup has printed:  shardwright deploy {ENVIRONMENT} --data from_backup=moving/FOLDER  "
+        f"(without a password: deploy, then  shardwright restore {ENVIRONMENT} --from moving/FOLDER)"
     )
 
 
@@ -100,12 +99,12 @@ def _layout(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
             hint="put mode: sentinel back. For the way to one server, see  shardwright explain not-alone",
         )
     for key, was in sorted(other):
-        stop = f"with the old value, {STOP_FIRST} with the new one"
-        way = "deploy a second cluster, and move the data" if key == "mode" else stop
+        stop = f"To change it: with the old cluster.yml, {STOP_FIRST} with the new one"
+        way = rebuild_hint(blueprint.cluster) if key == "mode" else stop
         yield PlanError(
             "layout-changed",
             f"{who}: its servers run with {key}: {was}, and cluster.yml now wants {wanted[key]}",
-            hint=f"put {key} in cluster.yml back. To change it: {way}",
+            hint=f"put {key} in cluster.yml back. {way}",
         )
 
 
@@ -193,6 +192,8 @@ def _bus_port(who: str, blueprint: Blueprint, instance: Instance, state: HostSta
     listening = {holder for port in instance.client_ports for holder in state.holders(port)}
     if not bus_port or pid is None or pid not in listening or pid in state.holders(bus_port):
         return
+    if any(key == "mode" and was != Mode.CLUSTER for _, key, was in state.layout):  # it has never had a bus
+        return
     stop = _stop(blueprint, instance, pid)
     yield PlanError(
         "bus-port-changed",
@@ -200,7 +201,7 @@ def _bus_port(who: str, blueprint: Blueprint, instance: Instance, state: HostSta
         "the other nodes would lose it at its next restart",
         hint="put bus_offset in cluster.yml back; servers that even then run with another one are from a change that was "
         f"broken off: stop these ({stop}), and deploy. If a server can't start because its bus port is taken, reserve that "
-        "port (net.ipv4.ip_local_reserved_ports). For another bus_offset, form a new cluster and move the data",
+        f"port (net.ipv4.ip_local_reserved_ports). {rebuild_hint(blueprint.cluster)}",
     )
 
 
@@ -266,16 +267,20 @@ def _ports_in_words(plain: int, tls: int) -> str:
 def _way(instance: Instance, now: tuple[int, int], wanted: tuple[int, int]) -> str:
     """How to make the change: in two deploys if that is possible, so that clients can move in between."""
     port = instance.endpoint.port
+    stop = f"with the old cluster.yml, {STOP_FIRST} with the new one"
     # A server can't have both ports if TLS is on the client port itself, or if Sentinels watch it.
     if port == now[1] or not instance.endpoint.bus_port:
-        return f"put tls in cluster.yml back; or {STOP_FIRST}"
+        return f"put tls in cluster.yml back; or, {stop}"
     if now[1] and wanted[1]:
-        return f"put port_offset: {now[1] - port} in cluster.yml back"
-    offset = (now[1] or wanted[1]) - port or 100
-    return (
-        f"first write  tls: {{port_offset: {offset}, plain: true}}  with any other fields of your tls, and "
-        "deploy: the servers then have both ports. Let the clients move to the other one, and deploy this change after that"
+        return f"put port_offset: {now[1] - port} in cluster.yml back; or, {stop}"
+    offset = (now[1] or wanted[1]) - port
+    both_ports = (
+        f"first write  tls: {{port_offset: {offset or 100}, plain: true}}  with any other fields of your tls, and "
+        "deploy: the servers then have both ports. Let the clients move to the other one"
     )
+    if offset:
+        return f"{both_ports}, and deploy this change after that"
+    return f"to keep serving, {both_ports}, then take out plain, and deploy. To keep the port: {stop}"
 
 
 def engine_paths(who: str, blueprint: Blueprint, state: HostState) -> Iterator[ShardwrightError]:
@@ -365,8 +370,8 @@ def _owner(who: str, blueprint: Blueprint, instance: Instance, state: HostState)
             "user-changed",
             f"{who}: the data of {instance.name} in {instance.data} belongs to {now.owner}, and cluster.yml now wants "
             f"{wanted}, which could not read it",
-            hint="put user in cluster.yml back; to change it, stop the server, then: "
-            f"useradd -r {wanted}; chown -R {wanted}: {instance.data}; and deploy",
+            hint=f"put user in cluster.yml back. To change it: with the old cluster.yml, {_STOP}  then on each host:  "
+            f"useradd -r {wanted}; chown -R {wanted}: {parent(instance.data)}; and deploy with the new one",
         )
 
 
@@ -378,7 +383,8 @@ def _hidden(who: str, blueprint: Blueprint, instance: Instance, state: HostState
                 "mount-hides-data",
                 f"{who}: {mount.source} is wanted on {mount.target} and is not mounted, and the data of {instance.name} "
                 f"lies in {instance.data} below it, and the mount would hide it",
-                hint="remove it from mounts; or stop the server, move the data away, mount, and move it back",
+                hint=f"take that mount out of cluster.yml; if it was there before, stop the server, move the data away, "
+                f"mount, and move it back. {rebuild_hint(blueprint.cluster)}",
             )
 
 

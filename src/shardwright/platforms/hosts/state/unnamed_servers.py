@@ -18,8 +18,8 @@ def unnamed_warning(blueprint: Blueprint, state: HostState) -> str:
         return ""
     return (
         f"servers of {blueprint.cluster} were put there on {_ports_in_words(ports)}, which cluster.yml no longer "
-        f"names: deploys ignore them, and a removal refuses to run; {_parting(blueprint, ports)}, "
-        f"or add them to cluster.yml again. {_data_stays(blueprint)}"
+        "names: deploys ignore them, and a removal refuses to run. If they still serve keys, add them to cluster.yml "
+        f"again, and shrink first. If they are spares, {_parting(blueprint, ports)}, too. {_data_stays(blueprint)}"
     )
 
 

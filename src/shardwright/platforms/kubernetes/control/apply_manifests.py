@@ -182,7 +182,10 @@ def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> dict[str,
             raise conflict from None
         if any(cause.get("field") == "spec.volumeClaimTemplates" for cause in causes):
             text = f"{manifest}: cluster.yml asks for another kind of volumes, and Kubernetes can't change them"
-            hint = "set kubernetes.storage back; to move the data, restore a backup into a new cluster"
+            hint = (
+                "set kubernetes.storage back; or "
+                "rebuild from a backup:  shardwright explain deploying: Changes that need downtime"
+            )
             raise PlanError("volumes-changed", text, hint=hint) from None
         refused = (http.client.FORBIDDEN, http.client.UNPROCESSABLE_ENTITY)
         if claim and status.number in refused and "is forbidden: User" not in f"{status}":

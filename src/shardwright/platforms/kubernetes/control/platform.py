@@ -365,6 +365,15 @@ class KubernetesPlatform:
             lines += self._unplanned_restarts(rollout)
         return *self.unready(), PlaceForecast(self.api.namespace, (*lines, *self._policies.deletions))
 
+    def supervisor_after(self, rollout: Rollout) -> Supervisor | None:
+        """One that counts on these changes. None if there are none, or if pods are still to start."""
+        pods = rollout.pods.values()
+        all_run = rollout.pods.keys() >= {*self._pod_names} and all(pod.ready and not pod.leaving for pod in pods)
+        if not rollout.changes or not all_run or rollout.lost or rollout.surplus:
+            return None
+        coming = coming_restarts(self.api, self.spec, self.needs, rollout.changes, pods)
+        return replace(self, _coming=coming).supervisor
+
     def _unplanned_restarts(self, rollout: Rollout) -> list[str]:
         """The restarts that no plan shows, because there is none until the missing pods run."""
         if not self._awaited and rollout.pods.keys() >= {*self._pod_names}:

@@ -95,7 +95,8 @@ def refuse_other_mode(spec: ClusterSpec, claims: Collection[str]) -> None:
         raise PlanError(
             "pods-of-other-mode",
             text,
-            hint="restore the previous mode in cluster.yml; or give the new deployment another name",
+            hint="restore the previous mode in cluster.yml; or "
+            "rebuild from a backup:  shardwright explain deploying: Changes that need downtime",
         )
 
 

@@ -1,0 +1,66 @@
+"""Which refusals of a deploy are reported together, so that one run names all that is wrong with an edit."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+
+from shardwright.errors import PlanError, ShardwrightError, merged
+from shardwright.model.consent import asks_for, hazards_of, missing_consent
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.plan import Hazard
+
+_IN_PLACE = frozenset(
+    {"hazard-not-allowed", "layout-changed", "mount-hides-data", "mount-in-use", "primary-renamed", "user-changed"}
+)
+"""After these edits, the servers still answer where `cluster.yml` expects them."""
+_OUT_OF_REACH = frozenset(
+    {
+        "address-changed",
+        "bus-port-changed",
+        "data-path-changed",
+        "password-refused",
+        "ports-moved",
+        "tls-changed",
+        "tls-other-ca",
+    }
+)
+
+
+def is_about_an_edit(error: ShardwrightError) -> bool:
+    """Whether the host itself is in order, so that further checks of it make sense."""
+    return error.code in _IN_PLACE | _OUT_OF_REACH and not asks_for(error, HazardKind.TAKE_OVER)
+
+
+def leave_servers_in_reach(errors: Iterable[ShardwrightError]) -> bool:
+    """Whether the servers can be asked for further reasons."""
+    return all(is_about_an_edit(error) and error.code in _IN_PLACE for error in errors)
+
+
+@contextmanager
+def collected(refusals: list[ShardwrightError]) -> Iterator[None]:
+    """Add the refusal of a check to the list. If the check itself fails, the refusals so far say more."""
+    try:
+        yield
+    except PlanError as error:
+        known = {refusal.code for refusal in refusals}
+        refusals += [part for part in error.parts if hazards_of(part) or part.code not in known]
+    except ShardwrightError:
+        if not refusals:
+            raise
+
+
+def as_one(refusals: Sequence[ShardwrightError]) -> ShardwrightError:
+    """One error for all. It asks for all consents with one option."""
+    consents = [refusal for refusal in refusals if hazards_of(refusal)]
+    others = [refusal for refusal in refusals if refusal not in consents]
+    if len(consents) > 1:
+        # Two checks may find one hazard, with different numbers in its text.
+        hazards: list[Hazard] = []
+        for consent in consents:
+            known = {(hazard.code, hazard.subject) for hazard in hazards}
+            hazards += [hazard for hazard in hazards_of(consent) if (hazard.code, hazard.subject) not in known]
+        union = missing_consent(hazards, (), "the plan")
+        assert union is not None
+        consents = [union]
+    return merged([*others, *consents], subject="checks")

@@ -1,0 +1,94 @@
+"""What a deploy would do to the running servers, and what they would refuse. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from shardwright.app.refusals import collected
+from shardwright.app.session import Session
+from shardwright.errors import ServersSilent, ShardwrightError
+from shardwright.model.consent import missing_consent
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.seat import Seat
+from shardwright.modes.mode import PlanPreview
+from shardwright.ports import Supervisor
+
+_NOT_STARTED = ("nodes-silent", "pods-missing")
+_LASTING = frozenset(
+    {
+        "belongs-to-another-cluster",
+        "primary-foreign",
+        "primary-single",
+        "primary-unknown",
+        "restart-deletes-keys",
+        "target-lacks-memory",
+    }
+)
+"""Refusals of a plan that neither new files nor a wait would end."""
+_OF_INCIDENTS = (HazardKind.LOSES_SHARD, HazardKind.DISCARDS_WRITES)
+"""These may be gone once the servers have settled. The run asks for them after it has waited for that."""
+
+
+def plan(session: Session, *, restarts: bool = True) -> PlanPreview:
+    """Return the plan for the servers, its cost, and what it was made from.
+
+    Without `restarts`, the hosts are not asked which servers need one.
+
+    Raises:
+        ObservationError: a server gave no view.
+        PlanError: there is no safe plan.
+    """
+    session.find_servers()
+    with session.context() as context:
+        servers = session.mode.preview_plan(context if restarts else replace(context, supervisor=None))
+    loses_shard = any(hazard.code == HazardKind.LOSES_SHARD for hazard in servers.made.hazards)
+    if loses_shard and (refusal := session.platform.unreached_data()):
+        raise refusal
+    return servers
+
+
+def awaits_servers(session: Session, error: ShardwrightError) -> bool:
+    """Whether the error only says that servers don't run which the previewed deploy would start."""
+    assert session.preview is not None
+    places = session.preview.places
+    if isinstance(error, ServersSilent) and any(error.unreached.intersection(place.running) for place in places):
+        return False
+    return error.code in _NOT_STARTED and any(place.changes for place in places)
+
+
+def check_new_files(session: Session, running: Sequence[Seat], refusals: list[ShardwrightError]) -> Sequence[Seat]:
+    """Add to `refusals` why these servers can't take their new files. For the result, see `refuse_harmful_settings`."""
+    losing_modules: Sequence[Seat] = ()
+    with session.context() as context:
+        if context.certificates is not None:
+            with collected(refusals):
+                context.certificates.refuse_lockout(running)
+        with collected(refusals):
+            losing_modules = session.mode.refuse_harmful_settings(context, running)
+        if context.tls is not None:
+            with collected(refusals):
+                context.tls.forecast(running)  # refuses settings that the servers do not know
+    return losing_modules
+
+
+def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options: bool) -> None:
+    """Raise what would end the run only after its files are written.
+
+    Args:
+        session: the run.
+        supervisor: tells which servers would restart.
+        knows_options: whether the request has the consents for the plan, and says whether servers may restart.
+    """
+    try:
+        session.find_servers()
+        with session.context() as context:
+            restart = context.restart and knows_options
+            servers = session.mode.preview_plan(replace(context, supervisor=supervisor, restart=restart, deep=False))
+    except ShardwrightError as error:
+        if error.code in _LASTING and not error.may_pass:
+            raise
+        return
+    refusal = missing_consent(servers.made.hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
+    if refusal is not None and knows_options:
+        raise refusal
