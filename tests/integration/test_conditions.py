@@ -1,7 +1,7 @@
 """Each verb under each condition of production, in both modes, on two engines, while a client writes.
 
 Choose with -k, such as ``-k 'far and cluster and valkey'``. The slow cases mostly wait, so they can run side by side.
-`reboot` and `storage remount` need real hosts.
+`reboot` is in test_conditions_lab.py.
 """
 
 import pytest

@@ -1,0 +1,48 @@
+"""The conditions of production on real hosts, for what needs them: ssh, systemd and `reboot`."""
+
+import json
+
+import pytest
+from tests.integration.test_sentinels_lab import SERVER, Deployment, is_proved
+from tests.kit.conditions import CONDITIONS
+from tests.kit.environments import client
+from tests.kit.reboots import boot_ids, rebooted
+from tests.kit.slow_shards import begin_full_copy, rewrite_at_once, slow_down
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1800)]
+
+
+@pytest.mark.parametrize("name", ["slow", "far", "full-store"])
+def test_a_reboot_and_a_stop_by_systemd_during_a_copy(lab, tmp_path, monkeypatch, name):
+    condition, hosts = CONDITIONS[name], lab.fresh(3)
+    made = Deployment(tmp_path, hosts, "redis")
+    spec = (tmp_path / "cluster.yml").read_text().replace("down_after: 3", "down_after: 20")
+    made.write(
+        spec.replace("haproxy: true", f"settings: {json.dumps({'repl-diskless-sync-delay': 0, **condition.settings})}")
+    )
+    assert is_proved(result := made.run(timeout=900)), result
+    servers, first = {host.name: client(host.address, 6379) for host in hosts}, made.primary()
+    condition.fill(servers[first.name])
+    made.write_everywhere("before")
+    rewrite_at_once(servers[first.name])
+    keys, boots = servers[first.name].dbsize(), boot_ids(hosts)
+
+    with condition.variables() as variables:
+        environ = made.environ() | variables
+        monkeypatch.setattr(made, "environ", lambda: environ)
+        result = made.shardwright("reboot", ".", "--limit", first.name, timeout=1200)
+    assert result.code == 0, result
+    assert rebooted(hosts, boots) == {first.name}
+    assert [server.dbsize() for server in servers.values()] == [keys] * 3
+
+    second = made.primary()
+    for server in servers.values():
+        slow_down(server, save=8)
+    begin_full_copy(servers[second.name], "filler")
+    wait_for(lambda: servers[second.name].info()["rdb_bgsave_in_progress"], "the copy begins")
+    second.exec(["systemctl", "stop", SERVER], timeout=600)
+    log = second.exec(["journalctl", "-u", SERVER, "-o", "cat"]).stdout
+    assert "has taken over before this server stops" in log.partition("waiting for a replica")[2], log
+    assert second.exec(["systemctl", "show", "-p", "Result", SERVER]).stdout == "Result=success\n"
+    assert servers[made.primary().name].dbsize() == keys
