@@ -20,8 +20,7 @@ while_advancing() {
     awaited=$1 wait_began='' last_progress=''
     shift
     while "$@"; do
-        read -r moment _ </proc/uptime
-        moment=${moment%%.*}
+        moment=$(date +%s) # the sandbox of the service hides /proc/uptime
         if [ -z "$wait_began" ]; then
             wait_began=$moment advanced=$moment
             tell "waiting for $awaited"
