@@ -64,6 +64,11 @@ class Wait:
         """Seconds since the wait began."""
         return self.clock.now() - self._began
 
+    @property
+    def has_work(self) -> bool:
+        """Whether the last look at `work` has found any."""
+        return bool(self._meter.current)
+
     def until(
         self,
         look: Callable[[], Lack | None],

@@ -48,7 +48,7 @@ def test_a_drill(made):
     made.assert_kept()  # the drill has its own writers, and a crash may lose the last writes of any other
 
 
-def test_growing_and_shrinking(made):
+def test_growing_and_shrinking(made, condition):
     field, added = ("shards", made.free[6:8]) if made.sharded else ("replicas", made.free[3:4])
     with made.writing():
         made.spec[field] += 1
@@ -56,6 +56,7 @@ def test_growing_and_shrinking(made):
         made.must("deploy", ".")
         made.assert_kept()
         if made.sharded:
+            assert condition != "slow" or made.largest_shard()[0] in added, "the slow keys have moved"
             made.spec[field] -= 1
             made.must("deploy", ".", *["--allow", "evicts-keys"] * made.condition.evicts)
     made.assert_kept()

@@ -15,7 +15,8 @@ import redis
 from tests.kit.waiting import wait_for
 
 KEYS = 20_000
-BALLAST = "{a0}ballast:"
+BALLAST = "{b16}ballast:"
+"""Its slot is among the last of the first of three shards, which a fourth shard takes."""
 ANSWERS_WHILE_LOADING = {"loading-process-events-interval-bytes": "4096"}
 """A server that loads answers after each 2 MB. That is many times a second with real data, but never with ours."""
 

@@ -57,11 +57,16 @@ class NodeSummary:
 
 
 class JoinWait:
-    """One wait until the nodes of `topology` form one cluster, after `phase`, which was planned on `before`."""
+    """One wait until the nodes of `topology` form one cluster, after `phase`, which was planned on `before`.
+
+    Attributes:
+        rests: whether repairs are put off, because the wait is for a load or a copy. No MEET shortens those.
+    """
 
     def __init__(
         self, topology: Topology, phase: Phase, before: ClusterState, transport: Transport, clock: Clock
     ) -> None:
+        self.rests = False
         self._phase = phase
         self._before = before
         self._transport = transport
@@ -105,7 +110,7 @@ class JoinWait:
         earlier.
         """
         now = self._clock.now()
-        if now < self._repair_from:
+        if self.rests or now < self._repair_from:
             return None
         ignorant = {seat for seat, summary in self._summaries.items() if summary.known < self._size}
         stalled = [seat for seat in ignorant if now - self._grew[seat] > STALLED]

@@ -111,6 +111,7 @@ class PhaseWait:
         try:
             for _ in wait:
                 pending = retry()
+                joining.rests = wait.has_work
                 state, unmet = self._check(phase, before, joining, returning, trial)
                 if not unmet and not pending:
                     return WaitResult(state, {})

@@ -68,7 +68,7 @@ def await_saved(servers: Mapping[Seat, ObservedServer], context: WaitContext) ->
         if not watches:
             return change
         seat, watch = next(iter(watches.items()))
-        wait.tell("" if wait.with_work("") else f"{seat} writes its append-only file", total - len(watches), total)
+        wait.tell("" if wait.has_work else f"{seat} writes its append-only file", total - len(watches), total)
     text = f"{seat} {watch.latest}, without progress for {limit:.0f} s; wanted its data on its disk"
     hint = f"check its disk (df -h, dmesg) and its log:  shardwright logs {ENVIRONMENT} {seat}  then run again"
     raise ApplyError("wait-timed-out", text, hint=hint)

@@ -171,7 +171,7 @@ class PhaseRunner:
                 phase = replace(phase, limit=waited)
                 break
             wait.tell(detail)
-            wait.pause = 1.0 if wait.with_work("") else 0.1
+            wait.pause = 1.0 if wait.has_work else 0.1
         progress.result = detail = wait.with_work(detail)
         raise self._timed_out(phase, lacking, detail, before, state)
 

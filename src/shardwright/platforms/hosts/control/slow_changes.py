@@ -60,7 +60,7 @@ def while_working(
     for _ in wait:
         if futures.wait([result], timeout=1.0).done:
             return result.result()
-        if wait.with_work(""):
+        if wait.has_work:
             wait.tell("")
     raise too_slow(host, wait.with_work(f"not finished after {wait.waited:.0f} s"))
 
