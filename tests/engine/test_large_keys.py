@@ -9,6 +9,10 @@ import pytest
 import redis
 from tests.kit.clusters import found, lab
 from tests.kit.releases import releases, version
+from tests.kit.slot_moves import ends, formed, leaving_tag, shifted, slots_by_port
+
+from shardwright.errors import PlanError
+from shardwright.modes.cluster.control.converge import converge
 
 pytestmark = pytest.mark.engine
 
@@ -31,3 +35,29 @@ def test_a_short_node_timeout_lowers_the_limit_unless_slots_move_atomically(bina
             (warning,) = warnings
             assert warning.subject.endswith(str(client.get_node_from_key("large").port))
             assert ("a hash of about" in warning.message, "raise cluster-node-timeout" in warning.hint) == (True, True)
+
+
+@releases("redis-7.0")
+def test_a_move_asks_before_it_opens_the_slot_of_a_huge_hash(binary, tmp_path, monkeypatch):
+    """The limit is a tenth of the real one, and so is the hash. By its bytes alone, it would move in time."""
+    monkeypatch.setattr("shardwright.modes.cluster.control.large_keys.MIGRATE_MS", 500)
+    with formed(tmp_path, 6, binary=binary) as made:
+        source = made[made.ports.index(ends(made)[0])]
+        slots = slots_by_port(made)
+        first_slots = sorted(slots[ends(made)[0]])[:500]
+        staying = next(str(n) for n in range(10_000) if redis.crc.key_slot(b"%d" % n) in first_slots)
+        leaving = f"{{{leaving_tag(made)}}}private"
+        for key in (staying, leaving):
+            for start in range(0, 300_000, 10_000):
+                source.eval("for n = ARGV[1], ARGV[1] + 9999 do redis.call('HSET', KEYS[1], n, n) end", 1, key, start)
+
+        with pytest.raises(
+            PlanError, match=f"slot {redis.crc.key_slot(leaving.encode())}, which has a hash"
+        ) as refusal:
+            converge(shifted(made), made.context())
+        assert "private" not in str(refusal.value)
+        assert (slots_by_port(made), "cmdstat_migrate" in source.info("commandstats")) == (slots, False)
+
+        source.unlink(leaving)
+        converge(shifted(made), made.context())
+        assert (slots_by_port(made) != slots, source.hlen(staying)) == (True, 300_000)

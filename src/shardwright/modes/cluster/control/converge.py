@@ -18,7 +18,7 @@ from shardwright.modes.cluster.control.broken_move import close_broken_move
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.earlier_run import await_earlier_run
 from shardwright.modes.cluster.control.hidden_keys import refuse_restart_with_hidden_keys
-from shardwright.modes.cluster.control.module_hazards import with_module_hazards
+from shardwright.modes.cluster.control.move_hazards import with_move_hazards
 from shardwright.modes.cluster.control.observe import read_state, refit
 from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
@@ -127,7 +127,7 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
         refuse_upgrade_path(state.views, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
     state = replace(_with_outdated(topology, state, consented, context), differing=differing)
-    made = with_module_hazards(plan(topology, state), state, context.transport)
+    made = with_move_hazards(plan(topology, state), topology, state, context.transport, context.progress)
     refuse_restart_without_modules(topology, made.phases, state.views, context.transport)
     forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}
     outcome = Outcome(topology, state, made, context.record, forgot, known, comparison)

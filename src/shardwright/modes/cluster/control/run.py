@@ -20,7 +20,7 @@ from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.converge import Outcome, await_views, converge, spread_primaries
 from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
 from shardwright.modes.cluster.control.large_keys import large_keys
-from shardwright.modes.cluster.control.module_hazards import with_module_hazards
+from shardwright.modes.cluster.control.move_hazards import with_move_hazards
 from shardwright.modes.cluster.control.observe import read_fitted_state, read_state, refit
 from shardwright.modes.cluster.control.price_plan import price_plan
 from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
@@ -153,7 +153,7 @@ def _foreseen(
     seats = _all_seats(topology)
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
-    made = with_module_hazards(made, state, transport)
+    made = with_move_hazards(made, topology, state, transport, context.progress)
     made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
     return PlanPreview(made, price_plan(made, state, transport), basis_of)
 

@@ -57,6 +57,17 @@ class SizeLimit:
     remedy: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class LargeKey:
+    """A key with its type, and its estimated `memory` in bytes."""
+
+    seat: Seat
+    database: int
+    name: bytes
+    kind: str
+    memory: int
+
+
 @dataclass
 class _Search:
     """The search on one server. `cursors` has database and cursor of each scan that is not finished; they take turns."""
@@ -100,6 +111,18 @@ def large_key_findings(
             _measure_page(_unfinished(searches), transport)
     yield from (_too_large(seat, search) for seat, search in searches.items() if search.large)
     yield from _coverage(name, searches, deep=deep)
+
+
+def keys_of_at_least(
+    least_bytes: int, loads: Mapping[Seat, ServerLoad], transport: Transport, progress: Progress
+) -> Iterator[LargeKey]:
+    """Measure all keys of these servers. A server that stops answering is not searched further."""
+    searches = _searches(loads, dict.fromkeys(loads, SizeLimit(least_bytes, "")), transport)
+    if searches:
+        _measure_all(searches, transport, progress)
+    for seat, search in searches.items():
+        for (database, name), (used, kind) in search.large.items():
+            yield LargeKey(seat, database, name, kind, used)
 
 
 def _searches(
