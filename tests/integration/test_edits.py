@@ -100,13 +100,15 @@ FORMS = {
     "sentinels": (WITH_SENTINELS, {name: IN_ALL_MODES[name] for name in KNOWN_TO_SENTINELS} | OF_SENTINELS),
 }
 CASES = [(form, name) for form, (_, ways) in FORMS.items() for name in ways if name not in NOT_ON_LOOPBACK]
+RUNNING = [case for case in CASES if case != ("sentinels", "address")]
+"""The steps for that one go host by host, and there is only one host here."""
 OF_SAVED_DATA = ("mode", "port", "bus_offset", "name of a host", "address", "data", "persistence", "primary_name")
 
 
 def random_pairs(number):
     """Pairs of usable edits of different fields. Set SHARDWRIGHT_TEST_SEED for other ones."""
     pairs = []
-    for (form, first), (other_form, second) in combinations(CASES, 2):
+    for (form, first), (other_form, second) in combinations(RUNNING, 2):
         if form != other_form:
             continue
         one, other = FORMS[form][1][first], FORMS[form][1][second]
@@ -129,7 +131,7 @@ def begin(edited, form, *names):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("form", "name"), CASES)
+@pytest.mark.parametrize(("form", "name"), RUNNING)
 def test_a_field_is_changed_and_reverted(edited, form, name):
     good, changed = begin(edited, form, name)
     codes, refused = edited.edit(changed), FORMS[form][1][name].refused

@@ -267,6 +267,9 @@ class Steps:
             with redis.Redis(address, port + 20_000, password=PASSWORDS["A"]) as sentinel:
                 sentinel.execute_command(*advised(code, self.printed, "SENTINEL").split())
 
+    def forget_addresses(self, code: str) -> None:
+        self.deployment.on_hosts(advised(code, self.printed, "rm"))
+
     def allow(self, _: str) -> None:
         self.line += "".join(f" {options}" for options in set(re.findall(r"what you want: (--allow .*)", self.printed)))
 
@@ -283,6 +286,7 @@ STEPS: dict[str, Callable[[Steps, str], None]] = {
     "tls-changed": Steps.change_tls,
     "password-refused": Steps.keep_password,
     "address-changed": Steps.end_servers,
+    "sentinels-stale": Steps.forget_addresses,
     "hazard-not-allowed": Steps.allow,
 }
 """How to follow each refusal, in the order in which an operator would."""

@@ -249,6 +249,7 @@ class HostSite(RunHosts):
             older_engines(starmap(host_engine, seen)),
             empty_start(seen) if needs_own_data else None,
             *saved_layout.other_bus_ports(spec, data),
+            *saved_layout.other_addresses(spec, seen),
             *saved_layout.other_primary_name(spec, seen),
         )
         known = {error.code for error in own}

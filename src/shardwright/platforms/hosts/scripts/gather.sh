@@ -201,6 +201,7 @@ one_instance() { # name|config|data|started|pidfile
   # shellcheck disable=SC2016  # for awk
   with_file "$data/started.conf" awk -v n="$name" '/^# mode: standalone$/ { alone = 1 } /^(replicaof|slaveof) / { follows = 1 }
     /^sentinel monitor / { gsub(/"/, ""); print "saved-primary\t" n "\t" $4 "\t" $5 "\t" $3 }
+    /^sentinel known-(replica|slave) / { gsub(/"/, ""); print "saved-replica\t" $4 }
     END { if (alone && !follows) print "alone\t" n }'
   with_file "$data/.shardwright-running" layout
   if [ -n "$has_pidfile" ]; then

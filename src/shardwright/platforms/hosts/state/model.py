@@ -288,6 +288,7 @@ class HostState:
         adopted: ports of all servers of this cluster that a deploy has set up on the host, as the guard has noted them.
         expected_marks: for each of these ports, the mark that the guard has given its directory.
         saved_data: by path, the marked directories of the instances, of `marked_data`, and of other running servers.
+        watched_hosts: the addresses of the replicas that the Sentinels have saved, without ports.
         primary_names: the name of a Sentinel, and a name under which it watches a primary.
         marked_data: path and mark of each directory with data, below the present and the former `paths.data`. Only
             looked for if a server has never run in its directory.
@@ -373,6 +374,7 @@ class HostState:
     adopted: tuple[int, ...] = ()
     expected_marks: tuple[tuple[int, str], ...] = ()
     saved_data: tuple[tuple[str, SavedData], ...] = ()
+    watched_hosts: tuple[str, ...] = ()
     primary_names: tuple[tuple[str, str], ...] = ()
     marked_data: tuple[tuple[str, str], ...] = ()
     origins: tuple[tuple[int, Origin], ...] = ()

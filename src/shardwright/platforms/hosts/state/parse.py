@@ -137,6 +137,7 @@ class _Reader:
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),
             expected_marks=tuple((_number(r[0]), r[1]) for r in self.all("adopted")),
             saved_data=tuple((r[0], _saved_data(r)) for r in self.all("saved-data")),
+            watched_hosts=tuple(r[0] for r in self.all("saved-replica")),
             primary_names=tuple((r[0], r[3]) for r in self.all("saved-primary") if r[3]),
             marked_data=tuple((r[0], r[1]) for r in self.all("marked-data")),
             origins=tuple((_number(r[0]), _origin(r, data_disks)) for r in self.all("origin")),

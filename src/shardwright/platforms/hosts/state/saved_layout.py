@@ -5,6 +5,7 @@ Each refusal is about the whole deployment, so it is made once, from the data di
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 
 from shardwright.errors import PlanError
@@ -55,6 +56,29 @@ def other_bus_ports(spec: ClusterSpec, data: dict[Instance, SavedData]) -> Itera
             f"{spec.bus_offset}: they would not find each other",
             hint=f"put bus_offset in cluster.yml back. {rebuild_hint(spec.name)}",
         )
+
+
+def other_addresses(spec: ClusterSpec, hosts: Hosts) -> Iterator[PlanError]:
+    """An error if all is stopped, and the Sentinels remember only addresses that `cluster.yml` does not have.
+
+    They could promote none of our servers. And if the disks are copies, they would join the Sentinels of the original.
+    """
+    replicas = {address for _, state in hosts for address in state.watched_hosts}
+    primaries = {place.rpartition(":")[0].strip("[]") for _, state in hosts for _, place in state.saved_primaries}
+    ours = {address for host in spec.hosts for address in (host.address, host.announced)}
+    if not replicas or ours & (replicas | primaries) or len(hosts) < len(spec.hosts):
+        return
+    commands = []
+    for blueprint, state in hosts:
+        if any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances):
+            return
+        files = [f"{one.data}/started.conf" for one in blueprint.instances if one.name in dict(state.saved_primaries)]
+        commands += [f"on {blueprint.host}:  rm {shlex.join(files)}"] if files else []
+    yield PlanError(
+        "sentinels-stale",
+        f"the Sentinels remember servers at {listed(sorted(replicas | primaries))}, and cluster.yml has none of these",
+        hint=f"put the addresses back; or delete what the Sentinels remember, and deploy again; {'  and '.join(commands)}",
+    )
 
 
 def other_primary_name(spec: ClusterSpec, hosts: Hosts) -> Iterator[PlanError]:
