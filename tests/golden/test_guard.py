@@ -18,6 +18,7 @@ from tests.kit.specs import BUNDLE
 from shardwright.app.environment import Environment
 from shardwright.platforms.hosts.blueprint.build import blueprint
 from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
+from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.survey_script import DiskVerb, disk_command
 from shardwright.rendering import render
 from shardwright.spec.load import loads
@@ -33,11 +34,24 @@ hosts:
 """
 
 
-def guard_on_hosts(mode: str, count: int) -> str:
+def on_hosts(mode: str, count: int, more: str = "") -> Blueprint:
     hosts = "".join(f"  - {{name: h{n}, address: 192.0.2.{n}}}\n" for n in range(1, count + 1))
-    spec = loads(ON_HOSTS.format(mode=mode) + hosts, env={"PASSWORD": "a-password-of-thirty-two-bytes.."})[0]
-    found = blueprint(spec, Environment(Path("cluster.yml"), spec).mode.processes, "h1", engine_install(spec, BUNDLE))
+    spec = loads(
+        ON_HOSTS.format(mode=mode) + hosts + more,
+        env={"PASSWORD": "a-password-of-thirty-two-bytes..", "OTHER": "another-password-of-enough-bytes."},
+    )[0]
+    return blueprint(spec, Environment(Path("cluster.yml"), spec).mode.processes, "h1", engine_install(spec, BUNDLE))
+
+
+def guard_on_hosts(mode: str, count: int) -> str:
+    found = on_hosts(mode, count)
     return next(file.content for file in found.files if file.path == found.guard)
+
+
+def sidecar(name: str) -> str:
+    section = f"{name}: true\nusers: {{metrics: {{role: exporter, password: {{env: OTHER}}}}}}"
+    found = on_hosts("sentinel", 3, section)
+    return next(file.content for file in found.files if file.path == found.sidecars[0].config)
 
 
 def guard_in_pods(mode: str, script: str = "guard.sh") -> str:
@@ -67,6 +81,8 @@ SCRIPTS = {
     "pod of a cluster": lambda: guard_in_pods("cluster", "pod.sh"),
     "pod with a Sentinel": lambda: guard_in_pods("sentinel", "pod.sh"),
     "pod of a single server": lambda: guard_in_pods("standalone", "pod.sh"),
+    "exporter": lambda: sidecar("exporter"),
+    "haproxy": lambda: sidecar("haproxy"),
     "volume": lambda: render("kubernetes/volume.sh.j2", {}),
     "module trial": lambda: render(
         "sh/try_modules.sh.j2", {"server": "s", "lines": ["l"], "named": [("/m.so", ["m"])]}

@@ -31,6 +31,15 @@ own_copy() (
     esac
 )
 
+# Prints what the disk may lack once a newer replica has been seen. If that one falls silent, or has just been promoted, no limit applies.
+overtaken_copy() (
+    own=$1
+    case $own in
+    whole | recent) echo partial ;;
+    *) echo "$own" ;;
+    esac
+)
+
 # Succeeds if a replica that answers may have writes that the disk lacks, and has all others.
 is_newer() (
     own=$1 has_keys=$2

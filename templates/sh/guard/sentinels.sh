@@ -96,7 +96,7 @@ replace_self() ( # PORT
     count_votes "$1"
     [ "$verdict" = confirmed ] || return 0
     if [ "$hold_kind" = empty ]; then own_copy=none written=0; else own_copy=outdated written=$((written - 5)); fi
-    disk_id='' waited=0
+    disk_id='' waited=0 best=''
     find_members "$1"
     choose_action "$1"
     [ "$action" != promote ] || promote_best promote
@@ -104,18 +104,15 @@ replace_self() ( # PORT
 
 stop_waiting() { # SECONDS so far: succeeds if the server starts anyway
     limit=${SHARDWRIGHT_ASK_SECONDS:-300}
-    case $own_copy in
-    none | whole) # it can't be right to let this disk lead, and it is safe as a replica
-        [ "$1" -ge 60 ] || return 1
-        tell "this server has not been replaced: starting as a replica${follow:+ of $follow};$naming"
-        start_as_replica "$follow"
-        ;;
-    *)
+    if [ "$own_copy" != none ]; then
         [ "$1" -ge "$limit" ] || return 1
         refuse primary-not-replaced "the Sentinels have not replaced this primary in $limit s: $waits" \
             "deploy again: it starts what is down, and lets the newest copy lead; or $way_out"
-        ;;
-    esac
+    fi
+    # Without data it is safe as a replica, and `replace_self` goes on.
+    [ "$1" -ge 60 ] || return 1
+    tell "this server has not been replaced: starting as a replica${follow:+ of $follow};$naming"
+    start_as_replica "$follow"
 }
 
 sentinel_login() { # prints the arguments of AUTH. The login of replicas may not command a Sentinel.

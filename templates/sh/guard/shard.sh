@@ -15,7 +15,7 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
     can_connect || [ -e "$allowed" ] ||
         refuse no-tcp-client "this host has no $client: the shard can't be asked for newer data" "install it; or $way_out"
     read_own_position
-    start=$(ticks) told=''
+    start=$(ticks) told='' best=''
     while :; do
         waited=$((($(ticks) - start) / 100))
         choose_action "$1"
@@ -31,6 +31,7 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
 }
 
 choose_action() { # PORT: looks at all members once, and sets `action`
+    [ -z "$best" ] || own_copy=$(overtaken_copy "$own_copy")
     standings='' waits='' best='' heir='' passed_over='' doubt=''
     look_around "$1"
     # shellcheck disable=SC2086  # a word for each member
@@ -131,7 +132,7 @@ judge_replica() { # ADDRESS:PORT FAILED-AT, after `ask_server`. An offset below 
     heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$2
     if [ "$age" -ge 0 ] && [ "$offset" -gt 1 ]; then
         heard_at=$(($(date +%s) - age)) contact_lead=$(($(date +%s) - age - written))
-    elif [ "$mode" = sentinel ]; then
+    elif [ "$mode $filled" = 'sentinel yes' ]; then
         saved_at=$(ask_saved_at "$1")
         last_sign=$saved_at
     fi
