@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from shardwright.app.deploy import Deploy
+from shardwright.app.files_aside import may_keep_files, report_files_aside
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.session import Session
 
@@ -36,6 +37,8 @@ class DeployInParts(Deploy):
         site = hosts_of(self.session)
         site.look()
         site.prove_firewalls(unproved)
+        if may_keep_files(self.session):  # the survey was made by an earlier task
+            self.session.found += report_files_aside(self.session, marks=True)
         self.converge()
         if self.session.proof is not None and self.session.proof.report.healthy:
             site.mark_data()

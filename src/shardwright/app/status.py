@@ -51,12 +51,13 @@ def _waiting_guards(session: Session) -> Iterator[Finding]:
     """Why guards keep their servers down. It logs in only on hosts that are up: they refuse the server's port."""
     from shardwright.app.files_aside import look_at_disks  # only a shard without a primary needs them
     from shardwright.modes.replication.control.survey import stopped_servers
+    from shardwright.modes.replication.survey import NO_SERVER
 
     with session.context() as context:
         stopped = stopped_servers(session.environment.servers.nodes, context.transport, timeout=1.0)
     if not stopped:
         return
-    hosts = {seat.host for seat, silence in stopped.items() if silence.reason in ("refused", "closed")}
+    hosts = {seat.host for seat, silence in stopped.items() if silence.reason in NO_SERVER}
     for seat, disk in look_at_disks(session, hosts).items():
         if seat not in stopped or not disk.waiting:
             continue

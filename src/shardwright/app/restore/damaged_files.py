@@ -8,6 +8,8 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, SetAside
 from shardwright.model.progress import reporting
 from shardwright.model.wording import count
+from shardwright.modes.replication.control.survey import stopped_servers
+from shardwright.modes.replication.survey import NO_SERVER
 
 
 def damaged_files(session: Session) -> tuple[SetAside, ...]:
@@ -17,10 +19,13 @@ def damaged_files(session: Session) -> tuple[SetAside, ...]:
         PlanError: ``hazard-not-allowed``.
     """
     found, unfinished = session.site.data()
-    if not found or unfinished or session.environment.spec.kubernetes is not None or not session.site.needs_survey():
+    if not found or unfinished or session.environment.spec.kubernetes is not None:
         return ()
     seats = session.environment.servers.nodes
-    if any(disk.running or disk.unknown for disk in session.site.disks(()).values()):
+    # A server that ends again and again may have counted as running at the last look, so ask the ports now.
+    with session.context() as context:
+        silences = stopped_servers(seats, context.transport).values()
+    if sum(silence.reason in NO_SERVER for silence in silences) < len(seats):
         return ()
     disks = session.site.disks(seats)
     if any(seat not in disks for seat in seats):

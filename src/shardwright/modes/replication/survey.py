@@ -17,7 +17,8 @@ from shardwright.model.wire import Silence
 ReadDisks = Callable[[Collection[Seat]], Mapping[Seat, Disk]]
 """Reads the disks of all servers. It gets the seats at which no server answers."""
 
-_NO_SERVER = frozenset({"refused", "closed"})
+NO_SERVER = frozenset({"refused", "closed"})
+"""The reasons of a silence which show that the host is up, and that nothing listens."""
 _NOT_REACHED = frozenset({"timed-out", "unreachable", "unresolved"})
 
 
@@ -146,7 +147,7 @@ class ShardSurvey:
 
 def is_down(answer: ServerAnswer | Silence) -> bool:
     """Whether no server answers. One that refuses the login, or loads its data, does."""
-    return isinstance(answer, Silence) and answer.reason in _NO_SERVER | _NOT_REACHED
+    return isinstance(answer, Silence) and answer.reason in NO_SERVER | _NOT_REACHED
 
 
 def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
@@ -162,7 +163,7 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
     if disk.unknown:
         unknown = f"it does not answer, and {disk.unknown}"
         return replace(member, unknown=unknown, pending=disk.pending, fenced=disk.fenced)
-    if disk.running and not disk.waiting and answer.reason not in _NO_SERVER:
+    if disk.running and not disk.waiting and answer.reason not in NO_SERVER:
         return replace(member, unknown="it runs, but does not answer")
     return replace(member, damage=disk.damage, crashed=disk.crashed, loaded=disk.start, waiting=disk.waiting)
 
