@@ -57,7 +57,9 @@ def _waiting_guards(session: Session) -> Iterator[Finding]:
         stopped = stopped_servers(session.environment.servers.nodes, context.transport, timeout=1.0)
     if not stopped:
         return
-    hosts = {seat.host for seat, silence in stopped.items() if silence.reason in NO_SERVER}
+    refusing = [seat for seat, silence in stopped.items() if silence.reason in NO_SERVER]
+    # If all hosts are up and nothing listens, the deployment is stopped, or was never made. That is worth no logins.
+    hosts = {seat.host for seat in refusing} if len(refusing) < len(session.environment.servers.nodes) else set()
     for seat, disk in look_at_disks(session, hosts).items():
         if seat not in stopped or not disk.waiting:
             continue
