@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from typing import TypeVar
 
 from shardwright.engines.values import bytes_of
 from shardwright.model.option_words import ENVIRONMENT
 
+_Count = TypeVar("_Count", int, float)
 MAXCLIENTS = "maxclients"
 SMALL_DATA = 16 << 20
 """A server with fewer bytes in use gets no early warning about its data."""
@@ -52,6 +54,19 @@ def memory_limit(settings: Mapping[str, str]) -> int:
     """Return a server's `maxmemory` in bytes, from its settings; 0 if it has no limit."""
     text = settings.get("maxmemory", "0")
     return int(text) if text.isdecimal() else 0
+
+
+def evictable_keys(settings: Mapping[str, str], keys: _Count, expiring: _Count) -> _Count:
+    """Return how many of its `keys` a full server may evict, if `expiring` of them have a time to live."""
+    policy = settings.get("maxmemory-policy", "noeviction").lower()
+    if policy == "noeviction" or settings.get("import-mode") == "yes":
+        return 0
+    return expiring if policy.startswith("volatile") else keys
+
+
+def is_cache(settings: Mapping[str, str]) -> bool:
+    """Return whether a server with these settings evicts keys when it is full."""
+    return bool(evictable_keys(settings, 1, 1))
 
 
 def largest_value(settings: Mapping[str, str]) -> int:

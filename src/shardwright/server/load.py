@@ -17,6 +17,7 @@ _KEYS = re.compile(r"keys=(\d{1,18})(?!\d)(?:,expires=(\d{1,18}))?", re.ASCII)
 _FIELD_TTLS = re.compile(r"(subexpiry|keys_with_volatile_items)=[1-9]")
 _CALLS = re.compile(r"calls=(\d{1,18})", re.ASCII)
 _FLUSHES = ("cmdstat_flushall", "cmdstat_flushdb")
+_OVERHEADS = ("used_memory_startup", "mem_clients_normal", "mem_cluster_links")
 _IDLE = re.compile(r" idle=(\d{1,12}) flags=(\S+) ", re.ASCII)
 _PLACE = re.compile(r" laddr=\S*:(\d{1,5}) .*? flags=(\S+) ", re.ASCII)
 _OUTPUT = re.compile(r" flags=(\S+) .*? omem=(\d{1,18}) ", re.ASCII)
@@ -34,6 +35,8 @@ class ServerLoad:
         databases: number of keys, by number of the database.
         expiring: number of keys with a time to live, in all databases.
         memory: bytes that count towards `maxmemory`.
+        uncounted: bytes that do not: buffers for replicas and for the append-only file.
+        overhead: bytes of `memory` that the server would also use without keys.
         dataset: bytes of the keys and values themselves.
         clients: connections that count towards `maxclients`, including those of other nodes.
         client_memory: bytes of all clients' buffers together.
@@ -41,6 +44,7 @@ class ServerLoad:
         replicas: number of online replicas; None if the server is itself a replica.
         received: bytes per second that a replica receives from its primary.
         backlog: bytes of recent changes that the server keeps for replicas that reconnect.
+        backlog_used: how many of them it has filled. They count towards `maxmemory`.
         snapshot_failed: whether the last snapshot failed.
         idle: seconds since the last command of each client that `timeout` can disconnect; empty if not asked for.
         outputs: class and bytes of the output buffers of replicas and subscribers; empty if not asked for.
@@ -80,6 +84,9 @@ class ServerLoad:
     cut_off: int = 0
     paused: bool = False
     replicated: int = 0
+    uncounted: int = 0
+    overhead: int = 0
+    backlog_used: int = 0
     rewrite: AofRewrite | None = None
 
     @property
@@ -93,10 +100,14 @@ class ServerLoad:
         numbered = [(n, v) for n, v in info.items() if n[-1:].isdecimal()]  # only few fields end in a digit
         keyspace = {int(n[2:]): m for n, v in numbered if n[:2] == "db" and n[2:].isdecimal() and (m := _KEYS.match(v))}
         replicas = sum("state=online" in v for n, v in numbered if n[:5] == "slave" and n[5:].isdecimal())
+        backlog_used = min(_number(info, "repl_backlog_histlen"), _number(info, "repl_backlog_size"))
         return cls(
             databases={number: int(found[1]) for number, found in sorted(keyspace.items())},
             expiring=sum(int(found[2] or 0) for found in keyspace.values()),
             memory=max(0, _number(info, "used_memory") - _number(info, "mem_not_counted_for_evict")),
+            uncounted=_number(info, "mem_not_counted_for_evict"),
+            overhead=backlog_used + sum(_number(info, name) for name in _OVERHEADS),
+            backlog_used=backlog_used,
             dataset=_number(info, "used_memory_dataset"),
             clients=_number(info, "connected_clients") + _number(info, "cluster_connections"),
             client_memory=_number(info, "mem_clients_normal"),

@@ -17,7 +17,7 @@ from shardwright.engines.harmful_directives import Effect, effect_of
 from shardwright.engines.values import bytes_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.wording import duration, size
-from shardwright.server.limits import replicas_to_write
+from shardwright.server.limits import evictable_keys, replicas_to_write
 from shardwright.server.load import ServerLoad
 
 Settings = Mapping[str, str]
@@ -82,13 +82,12 @@ def new_harms(load: ServerLoad, known: Table, found: Settings, changed: Settings
 
 def _memory(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
     limit = bytes_of(settings.get("maxmemory", "0")) or 0
-    over, policy = load.memory - limit, settings.get("maxmemory-policy", "noeviction")
+    over = load.memory - limit
     spared = load.replicas is None and settings.get("replica-ignore-maxmemory", "yes") != "no"
     if not limit or spared:
         return
     each = max(1.0, load.dataset / load.keys) if load.keys else 1.0
-    keeps_all = policy == "noeviction" or settings.get("import-mode") == "yes"
-    evictable = 0 if keeps_all else load.expiring if policy.startswith("volatile") else load.keys
+    evictable = evictable_keys(settings, load.keys, load.expiring)
     if over <= 0:
         if load.evicted and not evictable and load.memory >= _FULL * limit:
             yield Harm(HazardKind.REFUSES_WRITES, 1, "writes are refused (OOM)", "is full, and has evicted keys before")

@@ -6,7 +6,8 @@ The order of the phases keeps the data safe:
 
 1. Refuse to plan if the state can't be trusted. Nothing is changed.
    Then promote the replicas of primaries that are gone, and raise the buffers of those in a resync loop.
-2. Announce new addresses, close open slots, and restart outdated servers that are not in the cluster yet.
+2. Announce new addresses, and raise `maxmemory` if keys will move. Close open slots, and restart outdated servers that
+   are not in the cluster yet.
 3. Prepare each node alone, introduce the members of each shard, make replicas, and join the shards. Release held
    servers.
 4. Copy functions, then move slots. The new owners have their replicas by then.
@@ -51,6 +52,7 @@ from shardwright.modes.cluster.plan.resync_buffers import buffers_phase
 from shardwright.modes.cluster.plan.rolling_restart import restart_idle_phase, rolling_restart
 from shardwright.modes.cluster.plan.settings import settings_phases
 from shardwright.modes.cluster.plan.slot_owners import Assignment, assign
+from shardwright.modes.cluster.plan.target_memory import higher_limit_phase
 from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import after_promotions
@@ -111,6 +113,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     introduce = meet_phase(topology, state, assignment)
     gathering, bare = join_phases(topology, state, assignment)
     move, many = reshard_phase(topology, state, assignment, handed)
+    room = higher_limit_phase(topology, state) if move or handed else None
     drained = replicate_drained_phase(topology, state, assignment)
     dismiss, emptied = remove_spares_phase(topology, state)
     succeed = allow_replica_migration_phase(topology, state, (closing, move))
@@ -120,6 +123,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
     phases = [
         announce_phase(state),
         name_owners_phase(state),
+        room,
         succeed,
         early,
         restart_idle_phase(topology, state),
@@ -137,7 +141,7 @@ def _phases(topology: Topology, state: ClusterState) -> tuple[list[Phase | None]
         drained,
         dismiss,
         forget_phase(topology, state),
-        *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed)),
+        *settings_phases(topology, state, assignment, (prepare, feeding, electable, succeed, room)),
         *rolled.phases,
         *failover_phases(topology, state, rolled),
     ]

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from shardwright.errors import PlanError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
@@ -22,15 +21,13 @@ from shardwright.model.wording import count
 from shardwright.modes.cluster.plan.functions import has_libraries_of
 from shardwright.modes.cluster.plan.slot_moves import Move, plan_moves
 from shardwright.modes.cluster.plan.slot_owners import Assignment
+from shardwright.modes.cluster.plan.target_memory import eviction_hazards
 from shardwright.modes.cluster.server_features import can_import_slots, databases, moves_atomically
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.server.limits import memory_limit
 
 TOLERANCE = 0.02
 """Share of its quota by which a shard may differ before slots move."""
-FULL = 0.8
-"""Share of a target's `maxmemory` that may be in use after a move."""
 
 
 def reshard_phase(
@@ -53,11 +50,11 @@ def reshard_phase(
     if not _worth_it(owned, quotas):
         return None, ()
     found = plan_moves(order, owned, quotas)
-    _require_memory(found, state)
+    evictions = dict(eviction_hazards(found, topology, state))
     importing = can_import_slots(state.views.values())
-    steps = tuple(_step(move, state, importing) for move in found)
+    steps = tuple(_step(move, state, importing, evicts=move[1] in evictions) for move in found)
     phase = Phase("move slots", steps, Until.MOVED, 60.0 + len(state.nodes))
-    return phase, (*_hazards(found, topology), *_left_behind(steps, state))
+    return phase, (*_hazards(found, topology), *_left_behind(steps, state), *evictions.values())
 
 
 def wait_for_agreement_phase(state: ClusterState, move: Phase) -> Phase | None:
@@ -89,13 +86,18 @@ def _worth_it(owned: Mapping[Seat, SlotSet], quotas: Mapping[Seat, int]) -> bool
     return False
 
 
-def _step(move: Move, state: ClusterState, importing: bool) -> MigrateSlots:
+def _step(move: Move, state: ClusterState, importing: bool, *, evicts: bool) -> MigrateSlots:
     """Plan an atomic migration if both ends can do one, or if the cluster is `importing` slots.
 
     An import also loads the source's functions on the target, and replaces those of the same name. So it is planned only
     if that changes nothing.
+
+    A target that `evicts` gets its keys one by one. During an atomic migration, Valkey evicts none of the arriving keys:
+    it gives up all its own instead, and then fails.
     """
     source, target = state.nodes[move[0]], state.nodes[move[1]]
+    if evicts:
+        return MigrateSlots(move[0], source.id, move[1], target.id, move[2], False, databases(target.view))
     imported = importing and has_libraries_of(target, source, state)
     atomic = imported or (moves_atomically(source.view) and moves_atomically(target.view))
     return MigrateSlots(move[0], source.id, move[1], target.id, move[2], atomic, databases(target.view), imported)
@@ -120,27 +122,4 @@ def _left_behind(steps: Sequence[MigrateSlots], state: ClusterState) -> Iterator
             text = f"{step.node} has {count(lost, 'key')} in databases that {step.target} does not have"
             yield Hazard(
                 HazardKind.DATABASES_HOLD_KEYS, str(step.node), f"{text}: those of the moved slots would be deleted"
-            )
-
-
-def _require_memory(found: Sequence[Move], state: ClusterState) -> None:
-    """Refuse a target that would use more than `FULL` of its memory.
-
-    Sizes are estimated from the source's memory and share of slots.
-    """
-    coming: dict[Seat, float] = {}
-    for source, target, slots in found:
-        node = state.nodes[source]
-        size = node.view.memory_used * len(slots) / max(1, len(node.slots)) if node.view.keys else 0.0
-        coming[target] = coming.get(target, 0.0) + size
-    for target, size in coming.items():
-        view = state.nodes[target].view
-        limit = memory_limit(view.settings)
-        if size and limit and view.memory_used + size > limit * FULL:
-            raise PlanError(
-                "target-lacks-memory",
-                f"{target} would hold about {(view.memory_used + size) / 2**20:,.0f} MiB after the move "
-                f"({view.memory_used / 2**20:,.0f} now, {size / 2**20:,.0f} coming); {FULL:.0%} of its maxmemory are "
-                f"{limit * FULL / 2**20:,.0f} MiB",
-                hint="raise maxmemory in cluster.yml (it is set live), or add shards; then run again",
             )

@@ -27,11 +27,13 @@ def settings_phases(
     topology: Topology, state: ClusterState, assignment: Assignment, before: Iterable[Phase | None]
 ) -> tuple[Phase, ...]:
     """Change every setting that differs, and restore the settings that the phases `before` change temporarily."""
-    borrowed = {(s.node, s.setting) for s in steps_of(before) if isinstance(s, Configure) and s.temporary}
+    earlier = {step for step in steps_of(before) if isinstance(step, Configure)}
+    borrowed = {(step.node, step.setting) for step in earlier if step.temporary}
     differs = [
         step
         for node in topology.nodes
         for step in setting_steps(node, state.nodes[node].view, _wanted(topology, state.nodes[node]))
+        if step not in earlier
     ]
     asked = [node for node in topology.nodes if node not in topology.left_out]
     untried = untried_settings(differs, {node: state.nodes[node].view for node in asked})
