@@ -13,8 +13,14 @@ from shardwright.model.backup import ShardSnapshot
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
+from shardwright.model.servers import Settings
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import size
+from shardwright.server.limits import evictable_keys
+
+CACHE_MARGIN = 0.1
+"""The share by which the backup of a cache may exceed `maxmemory`. Its size includes buffers, and a replica that makes a
+snapshot does not keep to the limit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +54,21 @@ def memory_hazards(
     shards: Sequence[ShardState],
     rooms: Mapping[Seat, Room],
     here: int,
+    settings: Settings,
     *,
     adds: bool,
 ) -> Iterator[Hazard]:
     """Yield a hazard for each place that the data would not fit.
 
-    `here`: the bytes available on this machine. `adds`: the data comes on top of what the servers hold.
+    `here`: the bytes available on this machine. `settings`: those of `cluster.yml`. `adds`: the data comes on top of
+    what the servers hold.
     """
     yield from local_hazards(max(snapshot.memory for snapshot in snapshots), here)
     needs = [sum(one.memory * len(one.slots & shard.slots) // len(one.slots) for one in snapshots) for shard in shards]
-    yield from room_hazards(needs, shards, rooms, adds=adds)
+    keys, expiring = sum(one.counts.keys for one in snapshots), sum(one.counts.expiring for one in snapshots)
+    evictable_share = evictable_keys(dict(settings), keys, expiring) / max(1, keys)
+    margin = 0.0 if adds else min(CACHE_MARGIN, evictable_share)
+    yield from room_hazards(needs, shards, rooms, adds=adds, margin=margin)
 
 
 def local_hazards(need: int, here: int) -> Iterator[Hazard]:
@@ -66,17 +77,16 @@ def local_hazards(need: int, here: int) -> Iterator[Hazard]:
 
 
 def room_hazards(
-    needs: Sequence[int], shards: Sequence[ShardState], rooms: Mapping[Seat, Room], *, adds: bool
+    needs: Sequence[int], shards: Sequence[ShardState], rooms: Mapping[Seat, Room], *, adds: bool, margin: float = 0.0
 ) -> Iterator[Hazard]:
-    """Like `memory_hazards`, if the bytes that each shard needs are known."""
+    """Like `memory_hazards`, if the bytes that each shard needs are known. For `margin`, see `CACHE_MARGIN`."""
     limits = {}
     more = Counter[str]()
     for shard, need in zip(shards, needs, strict=True):
-        if maxmemory := rooms[shard.primary].maxmemory:
-            limits[f"{shard.primary}, with its maxmemory,"] = (
-                need + (rooms[shard.primary].used if adds else 0),
-                maxmemory,
-            )
+        maxmemory = rooms[shard.primary].maxmemory
+        total = need + (rooms[shard.primary].used if adds else 0)
+        if maxmemory and total > maxmemory * (1 + margin):
+            limits[f"{shard.primary}, with its maxmemory,"] = total, maxmemory
         for room in (rooms[seat] for seat in (shard.primary, *shard.replicas)):
             more[room.place] += need if adds else max(0, need - room.used)
             if room.free is not None:

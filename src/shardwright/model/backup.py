@@ -68,16 +68,18 @@ class RestoredKeys:
     """What became of the keys of a backup.
 
     Attributes:
-        keys: how many are in the cluster now.
+        keys: how many have reached the cluster.
         existing: how many of those were there already, and were not replaced.
         expired: how many were left out, because their time to live has run out.
         unproved: what the proof could not cover, as a remark; see `BackupSet.slots_remark`.
+        evicted: how many keys the servers of a cache have evicted meanwhile.
     """
 
     keys: int = 0
     existing: int = 0
     expired: int = 0
     unproved: str = ""
+    evicted: int = 0
 
     def __add__(self, other: RestoredKeys) -> RestoredKeys:
         return RestoredKeys(self.keys + other.keys, self.existing + other.existing, self.expired + other.expired)
@@ -87,7 +89,8 @@ class RestoredKeys:
         """Text to append to a sentence about `keys`; empty if all keys were written."""
         existing = f"; {self.existing:,} of them existed already" if self.existing else ""
         expired = f"; {count(self.expired, 'key')} expired since the backup" if self.expired else ""
-        return existing + expired + self.unproved
+        evicted = f"; the servers are full, and have evicted {count(self.evicted, 'key')}" if self.evicted else ""
+        return existing + expired + evicted + self.unproved
 
 
 class SnapshotCheck(StrEnum):

@@ -125,7 +125,7 @@ def _restore(
     for snapshot in source.backup.shards:
         with loaded(session, source, snapshot, program, context) as reader:
             rebuild.require_loadable(snapshot, reader)
-            restored += _try_keys(session, context, snapshot, reader, shards)
+            restored += _try_keys(session, context, snapshot, reader, shards, watch)
             functions |= read_functions(reader, SEAT)
     load_functions(shards, functions, transport)
     require_none(missing_functions(shards, functions, transport))
@@ -135,15 +135,20 @@ def _restore(
 
 
 def _try_keys(
-    session: Session, context: RunContext, snapshot: ShardSnapshot, reader: Transport, shards: Sequence[ShardState]
+    session: Session,
+    context: RunContext,
+    snapshot: ShardSnapshot,
+    reader: Transport,
+    shards: Sequence[ShardState],
+    watch: ServerWatch,
 ) -> RestoredKeys:
     """Write, prove and delete each portion. All go to database 0: most engines have no other one in a cluster."""
     transport, copy = context.transport, key_copy(snapshot, context)
     for database, portion in _portions(snapshot, read_batches(reader)):
         with key_writers(session, shards, transport, replace=False) as writers:
             copy.write((replace(batch, database=0) for batch in portion), writers)
-        require_none(differing_samples(writers, DatabaseTransport(reader, database)))
-        require_none(missing_keys(writers, snapshot.most_expiring, exact=True, marked=False))
+        require_none(differing_samples(writers, DatabaseTransport(reader, database), watch))
+        require_none(missing_keys(writers, snapshot.most_expiring, watch, exact=True, marked=False))
         for shard in shards:
             ask(transport, shard.primary, FLUSH_ALL)
     return copy.result()

@@ -76,14 +76,14 @@ class AllKeys(KeyRestore):
 
     def _write(self, step: RestoreShard) -> None:
         with self.writing(step, ALL_KEYS, marker=self.source.backup.name) as reader:
-            require_none(differing_samples(self.writers, reader))
+            require_none(differing_samples(self.writers, reader, self.watch))
             self._functions |= read_functions(reader, SEAT)
 
     def _prove(self) -> None:
         allowed = self.context.allowed
         has_keys_of_clients = HazardKind.OVERWRITES_KEYS in allowed or HazardKind.SERVES_PARTIAL_DATA in allowed
         expiring = self.source.backup.most_expiring
-        require_none(missing_keys(self.writers, expiring, exact=not has_keys_of_clients, marked=True))
+        require_none(missing_keys(self.writers, expiring, self.watch, exact=not has_keys_of_clients, marked=True))
         require_none(missing_functions(self.shards, self._functions, self.context.transport))
 
 

@@ -100,7 +100,7 @@ class ChosenKeys(KeyRestore):
         request = self.session.request
         marker = "; ".join((*self._others, self.source.backup.name + options_of(request)))
         with self.writing(step, request.keys.encode() or ALL_KEYS, marker) as reader:
-            if differing := next(differing_samples(self.writers, reader), ""):
+            if differing := next(differing_samples(self.writers, reader, self.watch), ""):
                 self.session.warn(f"{differing}; that is right only if a client has changed it")
 
 

@@ -31,6 +31,7 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.key_watch import KeyWatch
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Transport
+from shardwright.server.limits import is_cache
 from shardwright.server.replies import printable
 
 SECONDS = 10.0
@@ -72,7 +73,8 @@ def _restore(session: Session, context: RunContext, wanted: Environment, source:
     # A seed boot is impossible, and `result` says why.
     form(context)
     whole = _is_older_data(session) or _has_saved_proof(session, source.backup)
-    if is_restored(session, context.transport, proved=whole):
+    is_doubtful = not whole and _may_have_evicted_marker(session, source.backup)
+    if not is_doubtful and is_restored(session, context.transport, proved=whole):
         return None
     check_deferred(source, source.backup.shards, context.progress)
     copying = _KeysOfRebuild(session, context, source)
@@ -131,6 +133,14 @@ def _has_saved_proof(session: Session, backup: BackupSet) -> bool:
     """Whether an earlier run has proved all data of this backup, on servers that keep it when they restart."""
     persistence, record = session.environment.spec.persistence, read_record(session)
     return bool(persistence.aof or persistence.save) and record is not None and record.covers(backup)
+
+
+def _may_have_evicted_marker(session: Session, backup: BackupSet) -> bool:
+    """Whether the servers are a cache, and no record shows that a restore has ended."""
+    if not is_cache(dict(session.mode.servers.settings)):
+        return False
+    record = read_record(session)
+    return record is None or (record.backup == backup.name and not record.shards)
 
 
 def _earlier_backup(session: Session, backup: BackupSet) -> str:

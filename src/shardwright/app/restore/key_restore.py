@@ -9,7 +9,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from shardwright.app.backup.data_access import note_keeper
 from shardwright.app.backup.local_engine import keep_local_engine
@@ -78,7 +78,7 @@ class KeyRestore(Job[RestoreStep]):
         writers = keys.key_writers(self.session, shards, transport, replace=overwrites)
         self.shards, self._owners = shards, owners
         self.writers = self.session.resources.enter_context(writers)  # they connect with their first key
-        self.watch = ServerWatch((shard.primary for shard in owners), transport)
+        self.watch = ServerWatch((shard.primary for shard in owners), transport, self.session.mode.servers.settings)
         self._snapshots = {keys.step_of(snapshot): snapshot for snapshot in snapshots}
         return [Phase(str(step), (step,)) for step in self._snapshots]
 
@@ -130,6 +130,7 @@ class KeyRestore(Job[RestoreStep]):
         saves = [step for step in phase.steps if isinstance(step, SaveSnapshot)]
         keys.save([step for step in saves if step.node != keeper], backup, self.context)
         self._require_no_losses(clients=clients)
+        self.restored = replace(self.restored, evicted=self.watch.evicted().total())
         notes = [self.history.ending()] if self.history else []
         ask(self.context.transport, keeper, *notes, unmark)
         keys.save([step for step in saves if step.node == keeper], backup, self.context)

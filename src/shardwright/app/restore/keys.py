@@ -68,7 +68,8 @@ def require_room(
     adds: bool = False,
 ) -> None:
     """Like `require_memory`, for servers whose memory is known."""
-    require_consent(session, memory_hazards(snapshots, shards, rooms, available_memory(), adds=adds))
+    settings = session.environment.servers.settings
+    require_consent(session, memory_hazards(snapshots, shards, rooms, available_memory(), settings, adds=adds))
 
 
 def read_rooms(session: Session, seats: Sequence[Seat], transport: Transport) -> dict[Seat, Room]:

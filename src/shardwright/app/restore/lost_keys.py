@@ -24,7 +24,7 @@ from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_keys import read_keys
 from shardwright.backups.control.snapshot_server import loaded_snapshot
 from shardwright.errors import PlanError
-from shardwright.model.backup import ShardSnapshot
+from shardwright.model.backup import RestoredKeys, ShardSnapshot
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Phase, Plan, Step
 from shardwright.model.progress import PhaseProgress
@@ -60,7 +60,7 @@ class LostKeys(Job[Step]):
             _require_slots(source, reduce(or_, (shard.slots for shard in shards)))
             restore.require_memory(session, source.backup.shards, shards, transport)
             require_running_fit(session, source, snapshots_for(source, shards), shards, transport)
-        self._watch = ServerWatch((shard.primary for shard in shards), transport)
+        self._watch = ServerWatch((shard.primary for shard in shards), transport, session.mode.servers.settings)
         self._runner = RefillRunner(self._refill, self.context, self._write, self._require_no_losses)
         return self._refill.plan
 
@@ -88,8 +88,10 @@ class LostKeys(Job[Step]):
             hint = f"if keys are missing: shardwright restore {ENVIRONMENT} --from {folder} --shard NAME"
             self.findings = (Finding("not-restored", Severity.WARNING, spec.name, self._why_no_keys, hint),)
             return
+        evicted = self._watch.evicted()
         for shard in self._refill.shards:
             text = f"the slots {shard.slots} are restored from {backup.name}; writes after {backup.made} are missing"
+            text += RestoredKeys(evicted=evicted[shard.primary]).remarks
             self.findings += (Finding("restored", Severity.INFO, shard.name, text),)
         self.findings += tuple(omissions(self.source, spec))
 
@@ -110,8 +112,8 @@ class LostKeys(Job[Step]):
             with restore.loaded(session, source, snapshot, keep_local_engine(session), context) as reader:
                 restore.require_readable(reader, writers[0])
                 restore.write_keys(snapshot, reader, writers, context)
-                require_none(differing_samples(writers, reader))
-        require_none(missing_keys(writers, source.backup.most_expiring, exact=True, marked=False))
+                require_none(differing_samples(writers, reader, self._watch))
+        require_none(missing_keys(writers, source.backup.most_expiring, self._watch, exact=True, marked=False))
         self._require_no_losses()
         restore.save(restore.snapshots_needed(session, shards), source.backup, context)
 

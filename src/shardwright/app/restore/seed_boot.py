@@ -65,7 +65,7 @@ def memory_obstacle(
     """Return which server lacks the memory for a seed boot; empty if none does. Ask `obstacle` first."""
     seeds = seeds_of(environment)
     for shards in seeds.layouts(seeds.choose(snapshots)):
-        for hazard in memory_hazards(snapshots, shards, rooms, sys.maxsize, adds=False):
+        for hazard in memory_hazards(snapshots, shards, rooms, sys.maxsize, environment.servers.settings, adds=False):
             if hazard.code not in allowed:
                 return hazard.message
     return ""
@@ -161,7 +161,7 @@ class SeedBoot:
 
     def _proof(self) -> SeedProof:
         sharded = self.session.environment.spec.mode.sharded
-        return SeedProof(self.source.backup, self._nodes, self.context.transport, sharded=sharded)
+        return SeedProof(self.source.backup, self.session.mode.servers, self.context.transport, sharded=sharded)
 
     def _lacks_memory(self) -> str:
         rooms = restore.read_rooms(self.session, self._nodes, self.context.transport)
@@ -182,8 +182,8 @@ class SeedBoot:
         functions = {name: code for seat in seeds for name, code in read_functions(transport, seat).items()}
         self._seeds.join(seeds, context)
         proof.take_samples(seeds)
-        try:  # no client notices that slots move
-            self.form(replace(context, allowed=(*context.allowed, HazardKind.MOVES_MOST_SLOTS)))
+        try:  # no client notices that slots move, and the memory was checked before
+            self.form(replace(context, allowed=(*context.allowed, HazardKind.MOVES_MOST_SLOTS, HazardKind.EVICTS_KEYS)))
         except ShardwrightError as error:
             if error.code != "target-lacks-memory":
                 raise
@@ -198,7 +198,9 @@ class SeedBoot:
             raise failed(f"the restore is not complete: {'; '.join(first)}")
         text = route(self.source, seeds, transfer.readers, done=True)
         self.session.found += (Finding("restored", Severity.INFO, self.session.environment.spec.name, text),)
-        return RestoredKeys(keys, expired=proof.keys - keys)
+        evicted = proof.watch.evicted().total()
+        expired = max(0, proof.keys - keys - evicted)
+        return RestoredKeys(proof.keys - expired, expired=expired, evicted=evicted)
 
     def _load(self, transfer: SeedTransfer) -> str:
         """Make the seeds load their snapshots. If one can't, or lacks disk space, return why; all are empty then."""

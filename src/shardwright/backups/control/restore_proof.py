@@ -7,6 +7,7 @@ they know what to expect: a copy counts what it sends, and a seed boot has the m
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -17,19 +18,25 @@ from shardwright.backups.control.restore_samples import differing, kinds_of, rea
 from shardwright.backups.control.snapshot_server import SEAT
 from shardwright.errors import ApplyError
 from shardwright.model.seat import Seat
+from shardwright.model.servers import Settings
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
+from shardwright.server.limits import evictable_keys, is_cache
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import number
 
 
 class ServerWatch:
-    """Notices restarts and evictions of `seats` from now on. Both may lose keys that no count would miss."""
+    """Notices restarts and evictions of `seats` from now on. Both may lose keys that no count would miss.
 
-    def __init__(self, seats: Iterable[Seat], transport: Transport) -> None:
-        self.seats, self._transport = tuple(seats), transport
+    `settings` are those of `cluster.yml`. If they make the servers a cache, evictions are counted, and are no losses: the
+    keys that filled a cache leave no room for the buffers of their restore.
+    """
+
+    def __init__(self, seats: Iterable[Seat], transport: Transport, settings: Settings = ()) -> None:
+        self.seats, self._transport, self._settings = tuple(seats), transport, dict(settings)
         states = self._read()
         self._evicted = dict(states.values())
         self._processes = {seat: process for seat, (process, _) in states.items()}
@@ -43,8 +50,21 @@ class ServerWatch:
         for seat, (process, evicted) in self._read().items():
             if process != self._processes[seat]:
                 yield f"{seat} has restarted during the restore"
-            elif evictions and evicted > self._evicted.get(process, 0):
+            elif evictions and not is_cache(self._settings) and evicted > self._evicted.get(process, 0):
                 yield f"{seat} has evicted keys during the restore"
+
+    def evicted(self) -> Counter[Seat]:
+        """Return how many keys each server of a cache has evicted. Ask after reading what they have."""
+        states = self._read() if is_cache(self._settings) else {}
+        return Counter({seat: total - self._evicted.get(process, 0) for seat, (process, total) in states.items()})
+
+    def evicted_lasting(self) -> Counter[Seat]:
+        """Like `evicted`, but only keys that may have had no time to live."""
+        return Counter({seat: evictable_keys(self._settings, keys, 0) for seat, keys in self.evicted().items()})
+
+    def has_evicted(self) -> bool:
+        """Return whether any key was `evicted`."""
+        return self.evicted().total() > 0
 
     def _read(self) -> dict[Seat, tuple[str, int]]:
         infos = {seat: read_info(self._transport, seat) for seat in self.seats}
@@ -53,7 +73,7 @@ class ServerWatch:
 
 @dataclass(frozen=True, slots=True)
 class ExpectedKeys:
-    """`shards` have `lasting` keys without a time to live. Up to `fading` of them may have ended with their fields."""
+    """`shards` have `lasting` keys without a time to live. Up to `fading` were evicted, or ended with their fields."""
 
     shards: Sequence[ShardState]
     lasting: int
@@ -94,23 +114,28 @@ def missing_functions(
             yield f"{shard.primary} lacks functions"
 
 
-def differing_samples(writers: Iterable[KeyWriter], reader: Transport) -> Iterator[str]:
+def differing_samples(writers: Iterable[KeyWriter], reader: Transport, watch: ServerWatch) -> Iterator[str]:
     """Compare the writers' samples with the snapshot that they came from. Yield a text for each difference."""
     for writer in writers:
         for database in {sampled for sampled, _ in writer.samples}:
             backup = sender(reader, SEAT, database)
             keys = [key for sampled, key in writer.samples if sampled == database]
             samples = read_samples(backup, kinds_of(backup, keys))
-            yield from differing(samples, partial(writer.ask, database=database), writer.shard.primary)
+            yield from differing(
+                samples, partial(writer.ask, database=database), writer.shard.primary, watch.has_evicted
+            )
 
 
-def missing_keys(writers: Sequence[KeyWriter], expiring: int, *, exact: bool, marked: bool) -> Iterator[str]:
+def missing_keys(
+    writers: Sequence[KeyWriter], expiring: int, watch: ServerWatch, *, exact: bool, marked: bool
+) -> Iterator[str]:
     """Compare the counts of the primaries with what the writers have sent. See `wrong_counts`."""
     loads = read_loads(writers[0].transport, (writer.shard.primary for writer in writers))
+    evicted = watch.evicted_lasting()
     last_minute, expected = soon() // MINUTE_MS, []
     for writer in writers:
         fading = sum(hashes for minute, hashes in writer.fading.items() if minute <= last_minute)
-        expected.append(ExpectedKeys([writer.shard], writer.lasting, fading))
+        expected.append(ExpectedKeys([writer.shard], writer.lasting, fading + evicted[writer.shard.primary]))
     return wrong_counts(expected, loads, expiring, exact=exact, marked=marked)
 
 

@@ -83,9 +83,12 @@ def read_samples(send: Send, kinds: Mapping[bytes, str]) -> dict[bytes, Sample]:
     return _read(send, kinds, field_ttls=has_field_ttls(keyspace))  # older engines lack the command
 
 
-def differing(samples: Mapping[bytes, Sample], send: Send, primary: Seat, slack: int = 0) -> Iterator[str]:
+def differing(
+    samples: Mapping[bytes, Sample], send: Send, primary: Seat, has_evicted: Callable[[], bool], slack: int = 0
+) -> Iterator[str]:
     """Yield a text for each sample that has another value or time to live on `primary`, which `send` asks.
 
+    `has_evicted`: whether a sample may be missing.
     `slack`: milliseconds by which the time at which a key expires may differ.
     """
     moment = soon()
@@ -96,6 +99,8 @@ def differing(samples: Mapping[bytes, Sample], send: Send, primary: Seat, slack:
             if (sample.fields is not None) == field_ttls and sample.at(moment) is not None
         }
         for key, found in _read(send, kinds, field_ttls=field_ttls).items():
+            if found.expires == -2 and has_evicted():
+                continue
             wanted = samples[key]
             if min(found.expires, wanted.expires) > 0 and abs(found.expires - wanted.expires) <= slack:
                 wanted = replace(wanted, expires=found.expires)

@@ -21,6 +21,7 @@ from shardwright.backups.control.restore_samples import (
 )
 from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.seat import Seat
+from shardwright.model.servers import Servers
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Silence
@@ -37,13 +38,13 @@ SWEPT = 200_000
 
 
 class SeedProof:
-    """The proof of `backup` on the servers at `seats`. Make it before they load any data.
+    """The proof of `backup` on `servers`. Make it before they load any data.
 
     `sharded`: they are nodes of a cluster. Other servers can't count the keys of a slot.
     """
 
-    def __init__(self, backup: BackupSet, seats: Sequence[Seat], transport: Transport, *, sharded: bool) -> None:
-        self.watch = ServerWatch(seats, transport)
+    def __init__(self, backup: BackupSet, servers: Servers, transport: Transport, *, sharded: bool) -> None:
+        self.watch = ServerWatch(servers.nodes, transport, servers.settings)
         self._backup, self._transport, self._sharded = backup, transport, sharded
         self._samples: dict[tuple[int, bytes], Sample] = {}
 
@@ -81,6 +82,7 @@ class SeedProof:
         counts = count_keys(owned, read_loads(transport, owned), transport, SECONDS) if self._sharded else {}
         loads = read_loads(transport, owned)
         fading = self._expired_fields()  # read after the counts, because fields expire meanwhile
+        fading += self.watch.evicted_lasting().total()
         yield from self.watch.losses()
         for seat, found in counts.items():
             if isinstance(found, Silence):
@@ -121,7 +123,9 @@ class SeedProof:
             owner = next(shard.primary for shard in shards if slot_of(key) in shard.slots)
             groups[owner, database][key] = sample
         for (seat, database), samples in groups.items():
-            yield from differing(samples, sender(self._transport, seat, database), seat, MOVE_SLACK_MS)
+            yield from differing(
+                samples, sender(self._transport, seat, database), seat, self.watch.has_evicted, MOVE_SLACK_MS
+            )
 
 
 def _scan(send: Send, cursor: bytes) -> tuple[bytes, list[bytes]]:
