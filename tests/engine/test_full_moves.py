@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -32,8 +33,8 @@ def primaries(made: Lab) -> list[redis.Redis]:
     return [client(port) for port in slots_by_port(made, member)]
 
 
-def evictions(made: Lab) -> int:
-    return sum(evicted(client(port)) for port in made.ports)
+def evictions(made: Lab) -> Counter[int]:
+    return Counter({port: evicted(client(port)) for port in made.ports})
 
 
 def keys_of(made: Lab) -> set[str]:
@@ -67,7 +68,7 @@ def test_a_full_cache_grows_and_shrinks_only_with_consent(tmp_path: Path, binary
             int(each.message.split("evicts about ")[1].split()[0].replace(",", "")) for each in error.hazards
         )
         gone = len(grown - keys_of(made))
-        assert gone <= evictions(made) - earlier
+        assert gone <= (evictions(made) - earlier).total()
         assert announced / 2 < gone < announced * 2
         for primary in primaries(made):
             assert share_in_use(primary) > 0.7
