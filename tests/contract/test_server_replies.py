@@ -10,6 +10,7 @@ from tests.contract.conftest import Workshop
 from tests.kit.bench import Bench, Release
 from tests.kit.releases import RELEASES
 
+from shardwright.modes.replication.control.batch_digests import scan
 from shardwright.modes.replication.control.key_digests import summaries
 
 NOBODY = "f" * 40
@@ -120,6 +121,7 @@ def formed(b: Bench) -> None:
     for i in (0, 3):
         b.log.append(str(b.pipeline(i, "READONLY", summaries([b"b", b"{b}none", b"foo"]), "READWRITE")))
     b.say(1, "SCAN 0 COUNT 100")
+    b.log += [str(b.pipeline(i, scan(b"0", 100))) for i in (0, 1)]
     b.say(3, "GET {t}a", "GET b", "READONLY", "GET b", "SET b 3", "READWRITE", "GET b", "DEL b", "FLUSHALL")
     b.say(3, f"CLUSTER REPLICATE {b.ids[3]}", f"CLUSTER REPLICATE {b.ids[0]}", f"CLUSTER FORGET {b.ids[0]}")
     b.say(3, "CLUSTER ADDSLOTSRANGE 0 1", "CLUSTER SETSLOT 0 STABLE", f"CLUSTER REPLICAS {b.ids[3]}")

@@ -157,11 +157,36 @@ def test_no_shape_of_a_key_makes_a_comparison_take_much_memory(tmp_path, binary)
     with pair_of(tmp_path, binary, binary) as pair:
         for kind in KINDS:
             assert compare_huge(pair, kind, [9] * 300 + [40 * MB] + [9] * 300)[1].code == "replica-uncompared", kind
-            assert compare_huge(pair, kind, [14 * MB])[1].code == "replica-equal", kind
-            assert compare_huge(pair, kind, [60_000] * 200)[1].code == "replica-equal", kind
+            most = 1_500_000 if kind == "stream" else 14 * MB
+            assert compare_huge(pair, kind, [most])[1].code == "replica-equal", kind
+            assert compare_huge(pair, kind, [most // 240] * 200)[1].code == "replica-equal", kind
         for server in (pair.primary, pair.replica):
             server.config_set("list-compress-depth", 1)
         assert compare_huge(pair, "list", [9, 9000, 60 * MB, 9000, 9])[1].code == "replica-uncompared"
+
+
+@pytest.mark.long
+@each_release
+def test_huge_names_and_wide_stream_entries_take_little_memory(tmp_path, binary):
+    with pair_of(tmp_path, binary, binary) as pair:
+        pair.primary.flushall()
+        for number in range(100):
+            pair.primary.mset({f"{number:<500000}": 1, f"{number:<60000}": 1})
+        for key, fields in (("wide", 400_000), ("wider", 1_500_000)):
+            # A client library would take seconds to encode it.
+            head = b"*%d\r\n$4\r\nXADD\r\n$%d\r\n%b\r\n$1\r\n*\r\n" % (3 + 2 * fields, len(key), key.encode())
+            connection = redis.Connection(port=pair.servers[0].port, db=3, protocol=2, socket_timeout=120)
+            connection.send_packed_command([head, b"$1\r\n1\r\n" * 2 * fields])
+            connection.read_response()
+            connection.disconnect()
+        pair.catch_up()
+        with growing_at_most(64 * MB, pair.primary, pair.replica):
+            sample, deep = pair.compare(deep=False), pair.compare()
+        assert (sample.code, deep.code, deep.severity) == ("replicas-match", "replica-uncompared", "warning")
+        assert "102 keys read; 1 key may hold over" in deep.message
+        assert "not compared: 100 keys with a name of over 64" in deep.message
+        pair.replica.set(f"{7:<60000}", 2)
+        assert pair.compare().code == "replica-differs"
 
 
 def test_a_key_that_is_large_on_only_one_server_is_still_compared(tmp_path):

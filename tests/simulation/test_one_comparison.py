@@ -27,7 +27,8 @@ class Watched(Wrapping):
         self.events, self.after, self.refusals = [], {}, 0
 
     def ask(self, requests, *, timeout):
-        commands = {command[:2] if command[0] == "CONFIG" else command[0] for b in requests.values() for command in b}
+        sent = [command for batch in requests.values() for command in batch if "scan" not in command]
+        commands = {command[:2] if command[0] == "CONFIG" else command[0] for command in sent}
         names = {"EVAL_RO": "digests", ("CONFIG", "SET"): "setting", "SET": "canaries"}
         event = next((name for command, name in names.items() if command in commands), None)
         answers = super().ask(requests, timeout=timeout)

@@ -282,7 +282,13 @@ def _scan(s: FakeServer, _session: Session, argv: list[bytes]) -> Reply:
 
 
 def _summaries(s: FakeServer, session: Session, argv: list[bytes]) -> Reply:
-    """EVAL_RO of `key_digests.lua`, for the summaries of short strings. It does not show TTLs."""
+    """EVAL_RO of `key_digests.lua`, for the summaries of short strings. It does not show TTLs.
+
+    Of `batch_digests.lua`, it knows the scan, without types and long names.
+    """
+    if argv[3] == b"scan":
+        cursor, keys = _scan(s, session, [b"SCAN", argv[5], b"COUNT", argv[6]])
+        return [cursor, None, argv[4].join(keys) if keys else None, 0]
     lines = []
     for key in argv[4:]:
         value = s.store.get(key, s.clock.now())

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import cast
 
 from shardwright.backups.control.ask_servers import SECONDS, read_info, read_loads
 from shardwright.backups.control.restore_proof import ExpectedKeys, ServerWatch, wrong_counts
@@ -26,6 +25,7 @@ from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.control.databases import count_keys
+from shardwright.modes.replication.control.batch_digests import LONGEST_NAME, KeyPage, scan
 from shardwright.ports import Transport
 from shardwright.server.replies import number
 
@@ -129,7 +129,8 @@ class SeedProof:
 
 
 def _scan(send: Send, cursor: bytes) -> tuple[bytes, list[bytes]]:
-    return cast("tuple[bytes, list[bytes]]", send([("SCAN", cursor, "COUNT", SCANNED)])[0])
+    page = KeyPage.of(send([scan(cursor, SCANNED, longest=LONGEST_NAME)])[0])
+    return page.cursor, page.others
 
 
 def _choose_samples(send: Send) -> dict[bytes, str]:

@@ -23,6 +23,7 @@ from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.modes.replication.control.batch_digests import SEPARATOR, KeyPage, scan
 from shardwright.ports import Transport
 from shardwright.server.load import ServerLoad
+from shardwright.server.small_steps import with_small_steps
 
 T = TypeVar("T")
 Row = tuple[bytes, bytes, bytes, bytes]
@@ -177,7 +178,7 @@ class Source:
         """Yield all keys without their values. Finding `sizes` and `field_ttls` takes more time."""
         cursor = b"0"
         while True:
-            command = _script("survey", 0, cursor, LISTED, SEPARATOR, int(sizes), int(field_ttls))
+            command = _script("survey", BATCH_BYTES, cursor, LISTED, SEPARATOR, int(sizes), int(field_ttls))
             (reply,) = self.ask(command, database=database)
             cursor, names, weights, notable = cast("tuple[bytes, bytes | None, bytes, list[list[bytes]]]", reply)
             if names is not None:
@@ -203,7 +204,7 @@ def batched(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
 
 
 def _script(*arguments: str | bytes | int) -> Command:
-    return ("EVAL_RO", lua("values.lua"), 0, *arguments)
+    return ("EVAL_RO", with_small_steps(lua("values.lua")), 0, *arguments)
 
 
 @cache

@@ -5,6 +5,8 @@ local call, concat, format, min = redis.call, table.concat, string.format, math.
 local LENGTH = {string = 'STRLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', hash = 'HLEN', stream = 'XLEN'}
 local WORDS, ELEMENTS = 1000, 2000 -- at most so many arguments in a command, and elements in a page
 local SHORT = 1024 -- bytes of a string for which SET is faster than DUMP, which compresses it
+local WEIGHED, HEAVIEST = 1000000, 16777216 -- elements, and bytes in memory, of the largest collection for DUMP
+local producer_ids = redis.REDIS_VERSION_NUM >= 0x080600
 local field_ttls = redis.REDIS_VERSION_NUM >= 0x070400 or (redis.VALKEY_VERSION_NUM or 0) >= 0x090000
 local page_bytes, commands = tonumber(ARGV[2]), {}
 
@@ -27,7 +29,13 @@ local function expiry(key)
     return time < 0 and '0' or digits(min(time, 2 ^ 63 - 1024))
 end
 
--- Each of these emits the commands for about `count` elements. It returns the next cursor, or nothing at the end.
+-- Whether a collection has at most so many elements and bytes. An estimate from some elements would miss a huge one.
+local function is_within(key, kind, elements, bytes)
+    return call(LENGTH[kind], key) <= elements and (call('MEMORY', 'USAGE', key, 'SAMPLES', '0') or 0) <= bytes
+end
+
+-- Each of these emits the commands for about `count` elements, or fewer if they fill a page. It returns the next cursor,
+-- or nothing at the end. A key that `is_small` is read at once.
 local page = {}
 
 function page.string(key, cursor, _, length)
@@ -36,24 +44,42 @@ function page.string(key, cursor, _, length)
     return first + page_bytes < length and digits(first + page_bytes)
 end
 
-function page.list(key, cursor, count, length)
-    local first = tonumber(cursor)
-    emit_all('RPUSH', call('LRANGE', key, cursor, digits(first + count - 1)))
-    return first + count < length and digits(first + count)
+local function ranged(read, longest, cursor, count, length, is_small)
+    if is_small then return false, read('0', '-1') end
+    local first, words = tonumber(cursor), {}
+    in_steps(count, page_bytes, function(step)
+        local bytes = append(words, read(digits(first), digits(first + step - 1)))
+        first = first + step
+        return step, bytes, first < length
+    end, longest)
+    return first < length and digits(first), words
 end
 
-function page.zset(key, cursor, count, length)
-    local first = tonumber(cursor)
-    local words = call('ZRANGE', key, cursor, digits(first + count - 1), 'WITHSCORES')
+function page.list(key, cursor, count, length, is_small)
+    local function read(first, last) return call('LRANGE', key, first, last) end
+    local longest = math.max(STEP, math.floor(length / 10000)) -- each call walks to its first element
+    local next_cursor, words = ranged(read, longest, cursor, count, length, is_small)
+    emit_all('RPUSH', words)
+    return next_cursor
+end
+
+function page.zset(key, ...)
+    local function read(first, last) return call('ZRANGE', key, first, last, 'WITHSCORES') end
+    local cursor, words = ranged(read, STEP, ...)
     for n = 1, #words, 2 do words[n], words[n + 1] = words[n + 1], words[n] end
     emit_all('ZADD', words)
-    return first + count < length and digits(first + count)
+    return cursor
 end
 
-local function scanned(whole, scan, key, cursor, count, length)
-    if cursor == '0' and length <= count then return false, call(whole, key) end
-    local reply = call(scan, key, cursor, 'COUNT', count)
-    return reply[1] ~= '0' and reply[1], reply[2]
+local function scanned(whole, scan, key, cursor, count, _, is_small)
+    if is_small then return false, call(whole, key) end
+    local words = {}
+    in_steps(count, page_bytes, function(step)
+        local reply = call(scan, key, cursor, 'COUNT', step)
+        cursor = reply[1]
+        return step, append(words, reply[2]), cursor ~= '0'
+    end)
+    return cursor ~= '0' and cursor, words
 end
 
 function page.set(key, ...)
@@ -108,6 +134,21 @@ local function end_stream(stream, groups)
     end
 end
 
+-- The next entries, and the ID of the last one if more may follow.
+local function entries_from(key, start, count, newest)
+    local entries, last = {}, false
+    in_steps(count, page_bytes, function(step)
+        local rows, bytes = call('XRANGE', key, last and '(' .. last or start, '+', 'COUNT', step), 0
+        for _, row in ipairs(rows) do
+            entries[#entries + 1] = row
+            for _, word in ipairs(row[2]) do bytes = bytes + #word + 8 end
+        end
+        last = #rows == step and rows[step][1] ~= newest and rows[step][1]
+        return step, bytes, last
+    end)
+    return entries, last
+end
+
 -- A page covers a range of IDs: the entries, and what is pending in each group. An ID may be pending although its entry
 -- was deleted or trimmed. XCLAIM needs an entry, so it gets a stand-in, which is removed in the same way.
 function page.stream(key, cursor, count)
@@ -116,11 +157,10 @@ function page.stream(key, cursor, count)
     for n = 1, #groups do groups[n] = named(groups[n]) end
     if cursor == '0' then begin_stream(key, groups) end
 
-    local entries, last = call('XRANGE', key, start, '+', 'COUNT', count + 1), false
+    local entries, last = entries_from(key, start, count, stream['last-entry'] and stream['last-entry'][1])
     local function end_within(rows)
         if #rows > count and (not last or sortable(rows[count][1]) < sortable(last)) then last = rows[count][1] end
     end
-    end_within(entries)
     for _, group in ipairs(groups) do
         group.rows = group.pending > 0 and call('XPENDING', key, group.name, start, last or '+', count + 1) or {}
         end_within(group.rows)
@@ -167,16 +207,18 @@ local function read_page(key, kind, cursor)
         count = math.max(1, min(ELEMENTS, math.floor(page_bytes * elements / bytes)))
     end
     commands = {}
-    cursor = page[kind](key, cursor, count, length)
+    local is_small = cursor == '0' and kind ~= 'string' and is_within(key, kind, count, page_bytes)
+    cursor = page[kind](key, cursor, count, length, is_small)
     return cursor, cmsgpack.pack(commands), length
 end
 
--- The next cursor, the keys, and the set of those that are known to be strings. A second SCAN costs less than TYPE.
+-- The next cursor, the keys, and the set of those that are known to be strings.
 local function listed(cursor, count)
     if #ARGV > 7 then return cursor, {unpack(ARGV, 8)}, {} end
-    local page, strings = call('SCAN', cursor, 'COUNT', count), {}
-    for _, key in ipairs(call('SCAN', cursor, 'COUNT', count, 'TYPE', 'string')[2]) do strings[key] = true end
-    return page[1], page[2], strings
+    local next_cursor, keys, typed = scan_keys(cursor, count, true)
+    local strings = {}
+    for _, key in ipairs(typed) do strings[key] = true end
+    return next_cursor, keys, strings
 end
 
 local operation = {}
@@ -202,7 +244,9 @@ function operation.rows()
             if #value <= string_bytes then return 's', value end
             if dump_bytes == 0 or call('STRLEN', key) > page_bytes then return 'l', '' end
         end
-        local dump = dump_bytes > 0 and call('DUMP', key)
+        local is_collection = LENGTH[kind] and kind ~= 'string'
+        local dumps = dump_bytes > 0 and (not is_collection or is_within(key, kind, WEIGHED, HEAVIEST))
+        local dump = dumps and call('DUMP', key)
         if dump and #dump <= dump_bytes then return 'd', dump end
         if kind == 'string' then return 'l', '' end
         if kind == 'none' then return 'x', '' end
@@ -223,7 +267,7 @@ function operation.rows()
             local expires = expiry(key)
             local form, value = value_of(key)
             rows[n + 1], rows[n + 2], rows[n + 3], rows[n + 4] = key, expires, form, value
-            n, size = n + 4, size + (form == 'l' and page_bytes or #value)
+            n, size = n + 4, size + #key + (form == 'l' and page_bytes or #value)
             if #value > 2000 then
                 n = n - 1
                 flush()
@@ -240,10 +284,10 @@ end
 local function has_field_ttl(key)
     local cursor, found = '0', false
     repeat
-        local reply = call('HSCAN', key, cursor, 'COUNT', 500)
-        cursor = reply[1]
-        each_field_ttl(key, reply[2], function(_, time) found = found or time > 0 end)
-    until found or cursor == '0'
+        local words
+        cursor, words = scanned('HGETALL', 'HSCAN', key, cursor, 500)
+        each_field_ttl(key, words, function(_, time) found = found or time > 0 end)
+    until found or not cursor
     return found
 end
 
@@ -257,13 +301,16 @@ function operation.survey()
             trait = kind ~= 'none' and kind
         elseif finds_ttls and kind == 'hash' then
             trait = has_field_ttl(key) and 'field ttls'
-        elseif kind == 'stream' then
+        elseif producer_ids and kind == 'stream' then
             trait = (named(call('XINFO', 'STREAM', key))['iids-tracked'] or 0) > 0 and 'producer ids'
         end
         if trait then notable[#notable + 1] = {key, trait} end
-        if weighs then sizes[n] = call('MEMORY', 'USAGE', key, 'SAMPLES', '0') or 0 end
+        if weighs then sizes[n] = call('MEMORY', 'USAGE', key, 'SAMPLES', WEIGHED) or 0 end
     end
     return {cursor, #keys > 0 and concat(keys, separator), concat(sizes, ' '), notable}
 end
 
-return operation[ARGV[1]]()
+local heap = collectgarbage('count')
+local reply = operation[ARGV[1]]()
+if collectgarbage('count') - heap > 4000 then collectgarbage() end -- KiB; huge values of several calls would add up
+return reply

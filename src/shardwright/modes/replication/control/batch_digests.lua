@@ -22,14 +22,18 @@ local function next_names(most)
 end
 
 function operation.scan()
-    local cursor, keys = unpack(call('SCAN', ARGV[3], 'COUNT', ARGV[4]))
-    local typed = ARGV[5] == '1' and call('SCAN', ARGV[3], 'COUNT', ARGV[4], 'TYPE', 'string')[2] or {}
+    local cursor, keys, typed = scan_keys(ARGV[3], ARGV[4], ARGV[5] == '1')
+    local longest = tonumber(ARGV[6])
     local strings, others, s, o = {}, {}, 0, 0
     for n = 1, #keys do
         local key = keys[n]
-        if key == typed[s + 1] then s = s + 1; strings[s] = key else o = o + 1; others[o] = key end
+        if key == typed[s + 1] then
+            s = s + 1; strings[s] = key
+        elseif longest == 0 or #key <= longest then
+            o = o + 1; others[o] = key
+        end
     end
-    return {cursor, s > 0 and concat(strings, separator), o > 0 and concat(others, separator)}
+    return {cursor, s > 0 and concat(strings, separator), o > 0 and concat(others, separator), #keys - s - o}
 end
 
 function operation.absent()
@@ -133,4 +137,5 @@ function operation.digests()
     return concat(lines, '\n')
 end
 
+if #ARGV[3] > NAME_BYTES / 4 then collectgarbage() end -- the long names of earlier calls
 return operation[ARGV[1]]()

@@ -17,26 +17,35 @@ from typing import NamedTuple, cast
 
 from shardwright.model.wire import Command, Reply
 from shardwright.modes.replication.control.key_digests import UNREADABLE
+from shardwright.server.small_steps import with_small_steps
 
 SEPARATOR = secrets.token_bytes(16)
 """Joins names or values. It is random, so that none of them has it."""
 MOST_KEYS = 1_000
 """Keys in one command."""
+LONGEST_NAME = 64 << 10
+"""Bytes of the longest name that a comparison of replicas reads."""
+NAME_BYTES = 1 << 20
+"""Bytes of names after which a page ends."""
 
 
 class KeyPage(NamedTuple):
-    """The reply to `scan`. `cursor` is ``0`` after the last page. `strings` are the keys that are known to be strings."""
+    """The reply to `scan`. `cursor` is ``0`` after the last page.
+
+    `strings` are the keys that are known to be strings. `left_out` is the number of names that were too long.
+    """
 
     cursor: bytes
     strings: list[bytes]
     others: list[bytes]
+    left_out: int
 
     @classmethod
     def of(cls, reply: Reply) -> KeyPage:
         """Parse a reply that is no error."""
-        cursor, *names = cast("tuple[bytes, bytes | None, bytes | None]", reply)
+        cursor, *names, left_out = cast("tuple[bytes, bytes | None, bytes | None, int]", reply)
         strings, others = ([] if text is None else text.split(SEPARATOR) for text in names)
-        return cls(cursor, strings, others)
+        return cls(cursor, strings, others, left_out)
 
 
 class Verdict(NamedTuple):
@@ -93,9 +102,12 @@ class BatchDigests:
         return Verdict(read, unproved, modules)
 
 
-def scan(cursor: bytes, count: int, *, finds_strings: bool = False) -> Command:
-    """Replies with a `KeyPage` of about `count` keys. Without `finds_strings`, all are among its `others`."""
-    return ("EVAL_RO", _script(), 0, "scan", SEPARATOR, cursor, count, int(finds_strings))
+def scan(cursor: bytes, count: int, *, finds_strings: bool = False, longest: int = 0) -> Command:
+    """Replies with a `KeyPage` of about `count` keys, or `NAME_BYTES`.
+
+    Without `finds_strings`, all are among its `others`. Names of over `longest` bytes are left out; 0: none.
+    """
+    return ("EVAL_RO", _script(), 0, "scan", SEPARATOR, cursor, count, int(finds_strings), longest)
 
 
 def absence(keys: Sequence[bytes]) -> Command:
@@ -119,4 +131,4 @@ def _on_keys(operation: str, keys: Sequence[bytes], *arguments: int) -> Command:
 
 @cache
 def _script() -> bytes:
-    return files(__package__).joinpath("batch_digests.lua").read_bytes()
+    return with_small_steps(files(__package__).joinpath("batch_digests.lua").read_bytes())

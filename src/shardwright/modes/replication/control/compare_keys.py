@@ -15,7 +15,9 @@ from dataclasses import dataclass, field
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.modes.replication.control.batch_digests import (
+    LONGEST_NAME,
     MOST_KEYS,
+    NAME_BYTES,
     BatchDigests,
     KeyPage,
     Verdict,
@@ -80,6 +82,7 @@ class KeyComparison:
         unreadable: keys that a server has, but does not serve.
         modules: keys of modules. Only their types and TTLs were compared.
         oversized: collections that are too large to read. Only their types, lengths and TTLs were compared.
+        long_names: keys of the primary that were only counted, because their names are too long.
         is_cancelled: another thread may set it. The next exchange then raises `ComparisonError`.
     """
 
@@ -94,6 +97,7 @@ class KeyComparison:
     unreadable: int = 0
     modules: int = 0
     oversized: int = 0
+    long_names: int = 0
     is_cancelled: bool = False
     _database: int = 0
     _digests: BatchDigests = field(default_factory=lambda: BatchDigests(BUDGET))
@@ -139,8 +143,10 @@ class KeyComparison:
         for page in self._pages(self.primary, finds_strings=True):
             strings += page.strings
             others += page.others
-            least = 1 if page.cursor == b"0" else MOST_KEYS
+            self.long_names += page.left_out
             for keys in (strings, others):
+                is_due = page.cursor == b"0" or sum(map(len, keys)) >= NAME_BYTES
+                least = 1 if is_due else MOST_KEYS
                 while len(keys) >= least:
                     verdict = self._judge(keys[:MOST_KEYS], are_strings=keys is strings)
                     del keys[: verdict.read]
@@ -166,7 +172,7 @@ class KeyComparison:
     def _pages(self, seat: Seat, *, finds_strings: bool = False) -> Iterator[KeyPage]:
         cursor = b"0"
         while True:
-            (reply,) = self._on(seat, scan(cursor, SCANNED, finds_strings=finds_strings))
+            (reply,) = self._on(seat, scan(cursor, SCANNED, finds_strings=finds_strings, longest=LONGEST_NAME))
             if isinstance(reply, ReplyError):
                 raise ComparisonError(f"{seat}: {reply.message}")
             page = KeyPage.of(reply)

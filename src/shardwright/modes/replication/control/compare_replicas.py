@@ -14,8 +14,9 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
-from shardwright.model.wording import count
+from shardwright.model.wording import count, size
 from shardwright.modes.replication.control import sample_replicas as sampling
+from shardwright.modes.replication.control.batch_digests import LONGEST_NAME
 from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
 from shardwright.modes.replication.control.compare_shards import side_by_side
 from shardwright.modes.replication.control.key_digests import oversized_note
@@ -98,6 +99,8 @@ def replica_findings(
     text = f"no difference on {count(len(results), 'replica')}: in key counts, a sample of {keys}, or failed commands"
     if large := sum(result.sample.large for result in results):
         text += f"; the values of {count(large, 'large key')} were not compared"
+    if long_names := sum(result.sample.long_names for result in results):
+        text += f"; {_long_names_note(long_names)}"
     return [Finding("replicas-match", Severity.OK, name, text)]
 
 
@@ -189,15 +192,21 @@ def _without_difference(comparison: KeyComparison) -> Finding:
         coverage += f"; clients wrote {comparison.changing:,} meanwhile, which could not be judged"
     if comparison.modules:
         coverage += f"; {comparison.modules:,} belong to modules, and their values were not compared"
-    if not comparison.oversized:
+    if comparison.oversized:
+        coverage += f"; {oversized_note(comparison.oversized)}"
+    if comparison.long_names:
+        coverage += f"; {_long_names_note(comparison.long_names)}"
+    if not comparison.oversized and not comparison.long_names:
         text = f"{replica} has the same keys, types, values and TTLs as {primary}: {coverage}"
         return Finding("replica-equal", Severity.OK, replica, text)
     # No second try would compare more, so this is no error.
-    text = f"{replica} shows no difference from {primary}: {coverage}; {oversized_note(comparison.oversized)}"
-    hint = (
-        f"split such keys to have them compared; to see their names:  shardwright cli {ENVIRONMENT} {primary} --memkeys"
-    )
+    text = f"{replica} shows no difference from {primary}: {coverage}"
+    hint = f"shrink such keys to have them compared; to see their names:  shardwright cli {ENVIRONMENT} {primary} --memkeys"
     return Finding("replica-uncompared", Severity.WARNING, replica, text, hint)
+
+
+def _long_names_note(keys: int) -> str:
+    return f"not compared: {count(keys, 'key')} with a name of over {size(LONGEST_NAME)}"
 
 
 def _worded(difference: Difference) -> str:

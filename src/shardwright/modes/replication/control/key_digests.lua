@@ -3,8 +3,9 @@
 -- order of hash tables. key_digests.py explains the arguments and replies.
 
 local LARGE_STRING, LARGE = 65536, 256
-local LARGE_BYTES, LARGE_LIST = 1048576, 131072 -- in memory, where a list may be compressed
+local LARGE_BYTES, LARGE_LIST = 1048576, 131072 -- in memory, where a list may be compressed, and a stream is dense
 local WEIGHED = 250000 -- elements, or nodes of a list or stream, that one call may visit for their sizes
+local LARGEST_STREAM = 2097152 -- one entry is read whole, and a field of 2 bytes takes about 40 in a script
 local BUDGET = 1000 -- elements and KiB that one call reads before it returns, so that clients do not wait
 local LENGTH = {string = 'STRLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', hash = 'HLEN', stream = 'XLEN'}
 local call, sha1, spent = redis.call, redis.sha1hex, 0
@@ -69,7 +70,9 @@ end
 function piece.stream(key, range)
     local count = tonumber(range[2])
     local entries = call('XRANGE', key, range[1], '+', 'COUNT', count)
-    return sha1(text(entries)) .. ' ' .. (#entries == count and entries[count][1] or '-')
+    local packed = cmsgpack.pack(entries)
+    spent = spent + #packed / 16
+    return sha1(packed) .. ' ' .. (#entries == count and entries[count][1] or '-')
 end
 
 function piece.set(key, members) return sha1(text(call('SMISMEMBER', key, unpack(members)))) end
@@ -90,7 +93,7 @@ local function is_large(key, kind, length)
     if kind == 'string' then return length > LARGE_STRING end
     if length > LARGE then return true end
     spent = spent + length / 16
-    return call('MEMORY', 'USAGE', key, 'SAMPLES', '0') > (kind == 'list' and LARGE_LIST or LARGE_BYTES)
+    return call('MEMORY', 'USAGE', key, 'SAMPLES', '0') > ((kind == 'list' or kind == 'stream') and LARGE_LIST or LARGE_BYTES)
 end
 
 -- An estimate from some elements would miss a single huge one. A list or stream with more nodes is too large anyway.
@@ -98,7 +101,8 @@ local function weight(key)
     local kind = call('TYPE', key).ok
     if not LENGTH[kind] then return 0 end
     if kind ~= 'list' and kind ~= 'stream' and call(LENGTH[kind], key) > WEIGHED then return '?' end
-    return call('MEMORY', 'USAGE', key, 'SAMPLES', WEIGHED)
+    local bytes = call('MEMORY', 'USAGE', key, 'SAMPLES', WEIGHED)
+    return kind == 'stream' and bytes > LARGEST_STREAM and '?' or bytes
 end
 
 local function summary(key)
@@ -127,6 +131,7 @@ if ARGV[1] == 'weight' then return or_unreadable(weight, ARGV[2]) end
 if piece[ARGV[1]] then return or_unreadable(piece[ARGV[1]], ARGV[2], {unpack(ARGV, 3)}) end
 local read, lines = ARGV[1] == 'exists' and exists or summary, {}
 for i = 2, #ARGV do
+    spent = spent + #ARGV[i] / 1024
     lines[i - 1] = or_unreadable(read, ARGV[i])
     if spent > BUDGET then break end
 end

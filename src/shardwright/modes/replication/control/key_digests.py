@@ -21,6 +21,8 @@ UNREADABLE = b"?"
 """The answer for a key that the server does not serve, or whose type has just changed."""
 LARGEST_COLLECTION = 16 << 20
 """Bytes in memory up to which the elements of a collection are compared."""
+LARGEST_STREAM = 2 << 20
+"""The same for a stream. The script explains why, and gives a larger one no weight."""
 PIECE_BYTES, PIECE_ELEMENTS = 256 << 10, 200
 """The size of a piece of a large key."""
 _COMPRESS_DEPTH = "list-compress-depth"
@@ -101,8 +103,8 @@ def piece_length(length: int, *answers: Sequence[Reply]) -> int:
 def oversized_note(keys: int) -> str:
     """Says that so many collections have no `piece_length`."""
     return (
-        f"{count(keys, 'key')} may hold over {size(LARGEST_COLLECTION)}, too much to read safely: "
-        "only types, lengths and TTLs were compared"
+        f"{count(keys, 'key')} may hold over {size(LARGEST_COLLECTION)} (a stream: {size(LARGEST_STREAM)}), "
+        "too much to read safely: only types, lengths and TTLs were compared"
     )
 
 

@@ -1,8 +1,8 @@
 """Finds keys that are too large to move to another server, or to restore. Read-only.
 
 A server with less memory in use than the limit can't have such a key, and is not searched. The others get short
-pipelines of SCAN and MEMORY USAGE, which read no values and don't count as a use of the keys. A search of all keys
-leaves these commands to a script, if the server runs it.
+pipelines of SCAN and MEMORY USAGE, which read no values and don't count as a use of the keys. A script sends these
+commands, if the server runs it: only a script can stop in time if names are huge.
 
 Findings name no key: names may be private, and reports are passed on.
 """
@@ -24,6 +24,7 @@ from shardwright.server.databases import in_database, without_select
 from shardwright.server.limits import SMALL_DATA, VALUE_LIMITS, largest_value
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import parse_settings, printable
+from shardwright.server.small_steps import with_small_steps
 
 PAGE = 500
 """Keys in one pipeline."""
@@ -37,8 +38,8 @@ TIMEOUT = 5.0
 _PHASE = "find large keys"
 _PROGRESS_LINES = 20
 _SCRIPT_PAGE = 1_200
-_SUSPECTS = """#!lua flags=no-writes,allow-cross-slot-keys
-local cursor, keys = unpack(redis.call('SCAN', ARGV[1], 'COUNT', ARGV[2]))
+_SUSPECTS = b"""#!lua flags=no-writes,allow-cross-slot-keys
+local cursor, keys = scan_keys(ARGV[1], ARGV[2])
 local least, suspects = tonumber(ARGV[3]), {}
 for _, key in ipairs(keys) do
     if (redis.call('MEMORY', 'USAGE', key) or 0) >= least then suspects[#suspects + 1] = key end
@@ -75,7 +76,8 @@ class _Search:
     limit: SizeLimit
     load: ServerLoad
     cursors: deque[tuple[int, bytes]]
-    by_script: bool = False
+    by_script: bool = True
+    script_page: int = PAGE
     measured: int = 0
     failure: str = ""
     large: dict[tuple[int, bytes], tuple[int, str]] = field(default_factory=dict)
@@ -157,7 +159,7 @@ def _unfinished(searches: Mapping[Seat, _Search]) -> dict[Seat, _Search]:
 def _measure_all(searches: Mapping[Seat, _Search], transport: Transport, progress: Progress) -> None:
     total, shown = sum(search.load.keys for search in searches.values()), 0
     for search in searches.values():
-        search.by_script = True
+        search.script_page = _SCRIPT_PAGE
     with reporting(progress, _PHASE, count(total, "key")) as phase:
         while unfinished := _unfinished(searches):
             _measure_page(unfinished, transport)
@@ -211,7 +213,7 @@ def _measure_page(searches: Mapping[Seat, _Search], transport: Transport) -> Non
 def _next_page(search: _Search) -> Command:
     _, cursor = search.cursors[0]
     if search.by_script:
-        return ("EVAL_RO", _SUSPECTS, 0, cursor, _SCRIPT_PAGE, search.limit.bytes // _DOUBT)
+        return ("EVAL_RO", with_small_steps(_SUSPECTS), 0, cursor, search.script_page, search.limit.bytes // _DOUBT)
     return ("SCAN", cursor, "COUNT", PAGE)
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
+from shardwright.modes.replication.control.batch_digests import LONGEST_NAME, KeyPage, scan
 from shardwright.modes.replication.control.compare_keys import follows
 from shardwright.modes.replication.control.key_digests import AFTER, BEFORE, UNREADABLE, aligned, summaries
 from shardwright.modes.replication.key_counts import is_unexplained
@@ -41,6 +42,7 @@ class Sample:
         suspects: database and name of the keys for which the two servers gave unequal answers.
         read: keys that both servers answered for.
         large: how many of them are large. Only their types, lengths and TTLs were compared.
+        long_names: keys that were left out, because their names are too long.
     """
 
     failure: str = ""
@@ -49,20 +51,26 @@ class Sample:
     suspects: list[tuple[int, bytes]] = field(default_factory=list)
     read: int = 0
     large: int = 0
+    long_names: int = 0
 
 
 def sample_replicas(links: Links, transport: Transport) -> dict[Seat, Sample]:
     """Count the keys of all servers, and compare the digests of some."""
     samples, databases = count_keys(links, transport)
-    scans = {seat: dict.fromkeys(numbers, ("SCAN", 0, "COUNT", SAMPLE)) for seat, numbers in databases.items()}
+    scans = {
+        seat: dict.fromkeys(numbers, scan(b"0", SAMPLE, longest=LONGEST_NAME)) for seat, numbers in databases.items()
+    }
     pages = _ask_databases(scans, transport)
-    keys = {seat: {database: _keys_of(page) for database, page in found.items()} for seat, found in pages.items()}
+    keys = {
+        seat: {database: _page_of(page).others for database, page in found.items()} for seat, found in pages.items()
+    }
     reads = {seat: {db: summaries(names) for db, names in found.items() if names} for seat, found in keys.items()}
     reads |= {replica: reads[primary] for replica, primary in links.items() if primary in reads}
     digests = _ask_databases(reads, transport)
     for replica, primary in links.items():
         sample = samples[replica]
         for database, page in pages.get(primary, {}).items():
+            sample.long_names += _page_of(page).left_out
             if isinstance(page, ReplyError):
                 sample.failure = page.message
             elif names := keys[primary][database]:
@@ -121,9 +129,11 @@ def _compare(sample: Sample, database: int, keys: Sequence[bytes], originals: Re
         sample.failure = sample.failure or f"the servers serve none of the sampled keys of database {database}"
 
 
-def _keys_of(page: Reply) -> list[bytes]:
-    names = page[1] if isinstance(page, list) and isinstance(page[1], list) else []
-    return [name for name in names if isinstance(name, bytes)]
+def _page_of(reply: Reply) -> KeyPage:
+    match reply:
+        case [bytes(), None, bytes() | None, int()]:
+            return KeyPage.of(reply)
+    return KeyPage(b"0", [], [], 0)
 
 
 def _ask_databases(

@@ -22,6 +22,7 @@ from shardwright.modes.settings.wanted import Wanted
 from shardwright.ports import Transport
 from shardwright.server.modules import MODULE_INFO, count_indexes, may_have_rules, removed_modules
 from shardwright.server.replies import printable
+from shardwright.server.small_steps import with_small_steps
 
 TIMEOUT = 30.0
 """Seconds for one exchange."""
@@ -29,9 +30,9 @@ REWRITE_LIMIT = 3600.0
 """Seconds for all servers to rewrite their append-only files."""
 SCANNED = 1_000
 """Approximate number of keys that one call visits. Clients wait meanwhile."""
-_SCRIPT = """#!lua flags=no-writes,allow-cross-slot-keys,allow-stale
+_SCRIPT = b"""#!lua flags=no-writes,allow-cross-slot-keys,allow-stale
 redis.call('SELECT', ARGV[1])
-local cursor, keys = unpack(redis.call('SCAN', ARGV[2], 'COUNT', ARGV[3]))
+local cursor, keys = scan_keys(ARGV[2], ARGV[3])
 local wanted, named = ARGV[4] == 'only', {}
 for n = 5, #ARGV do named[ARGV[n]] = true end
 for _, key in ipairs(keys) do
@@ -169,7 +170,7 @@ def series_with_rules(seat: Seat, transport: Transport, database: int = 0, patte
 
 def _scan(database: int, cursor: bytes, choice: Iterable[str]) -> tuple[Command, ...]:
     """In a cluster, a replica shows its keys only after READONLY. Other servers reject that command."""
-    return ("READONLY",), ("EVAL_RO", _SCRIPT, 0, database, cursor, SCANNED, *choice)
+    return ("READONLY",), ("EVAL_RO", with_small_steps(_SCRIPT), 0, database, cursor, SCANNED, *choice)
 
 
 def _last_reply(seat: Seat, answer: Answer) -> Reply:
