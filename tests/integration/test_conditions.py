@@ -58,6 +58,8 @@ def test_growing_and_shrinking(made, condition):
         if made.sharded:
             assert condition != "slow" or made.largest_shard()[0] in added, "the slow keys have moved"
             made.spec[field] -= 1
+            if condition == "full-store":  # a shrink must leave a reserve
+                made.spec["settings"]["maxmemory"] = "80mb"
             made.must("deploy", ".", *["--allow", "evicts-keys"] * made.condition.evicts)
     made.assert_kept()
 
@@ -76,6 +78,9 @@ def test_a_backup_comes_back_by_restore_and_by_import(made):
     for port in made.primaries():
         # FLUSHALL would save a snapshot, too.
         made.at(port).flushdb()
+    if made.condition.evicts:  # an import proves every key, so it needs room for its buffers, too
+        made.spec["settings"]["maxmemory"] = "48mb"
+        made.must("deploy", ".")
     snapshots = sorted(made.directory.glob("backups/**/*.rdb"))
     made.must("import", ".", *(f"--from={file}" for file in snapshots))
     made.assert_kept()

@@ -10,6 +10,8 @@ from shardwright.model.option_words import ENVIRONMENT
 
 _Count = TypeVar("_Count", int, float)
 MAXCLIENTS = "maxclients"
+NEARLY = 0.95
+"""Share of `maxmemory` or `maxclients` from which a server gets a warning."""
 SMALL_DATA = 16 << 20
 """A server with fewer bytes in use gets no early warning about its data."""
 VALUE_LIMITS = {"proto-max-bulk-len": 512 << 20, "client-query-buffer-limit": 1 << 30}

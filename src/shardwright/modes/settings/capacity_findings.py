@@ -11,10 +11,8 @@ from shardwright.model.seat import Seat
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.replication.silence_remedies import too_many_clients
 from shardwright.modes.settings.wanted import Wanted
-from shardwright.server.limits import MAXCLIENTS, memory_limit
+from shardwright.server.limits import MAXCLIENTS, NEARLY, memory_limit
 
-NEARLY = 0.95
-"""Share of `maxmemory` or `maxclients` from which a server gets a warning."""
 POLICY = "maxmemory-policy"
 KEEPS_ALL = "noeviction"
 RESERVED_FILES = 32

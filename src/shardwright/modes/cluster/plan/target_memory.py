@@ -19,8 +19,7 @@ from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.slot_moves import Move
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.settings.capacity_findings import NEARLY
-from shardwright.server.limits import evictable_keys, memory_limit
+from shardwright.server.limits import NEARLY, evictable_keys, memory_limit
 
 FULL = 0.8
 """Share of a target's `maxmemory` that keys may take which it can't evict. If a source is fuller, up to `NEARLY`."""
@@ -34,7 +33,8 @@ class _Forecast:
     data: float = 0.0
     keys: float = 0.0
     expiring: float = 0.0
-    fullest_source: int = 0
+    fullest_source: float = 0.0
+    """The largest share of its own limit that a source uses."""
 
     def add(self, view: NodeView, share: float) -> None:
         """Add this share of a server's keys."""
@@ -66,7 +66,7 @@ def eviction_hazards(moves: Sequence[Move], topology: Topology, state: ClusterSt
         evictable = evictable_keys(state.nodes[target].view.settings, forecast.keys, forecast.expiring)
         total = forecast.overhead + forecast.data
         lasting = total - evictable * key_size
-        share = min(NEARLY, max(FULL, forecast.fullest_source / limit))
+        share = min(NEARLY, max(FULL, forecast.fullest_source))
         if evictable < forecast.keys and lasting > share * limit:
             raise _lacks_memory(target, lasting, limit, share)
         if total > limit:
@@ -90,7 +90,8 @@ def _forecasts(moves: Sequence[Move], topology: Topology, state: ClusterState) -
             forecasts[target].add(view, 1.0)
         forecast = forecasts[target]
         forecast.add(source.view, len(slots) / max(len(slots), len(source.slots)))
-        forecast.fullest_source = max(forecast.fullest_source, source.view.load.memory)
+        if limit := _limit(topology, state, seat):
+            forecast.fullest_source = max(forecast.fullest_source, source.view.load.memory / limit)
     if len(topology.nodes) > len(topology.shards):
         # The keys also pass through the backlog for the target's replicas, which counts towards its limit.
         for target, forecast in forecasts.items():
