@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.environments import CANARY, ROOT
+from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.writer import writing
@@ -88,3 +88,28 @@ def test_data_names_selectors_and_allowed_clients_stay(kubernetes: KubernetesClu
         assert (code, "may not list endpointslices" in " ".join(said.split())) == (0, True), said
         code, said = pods.run("drift")
         assert code == 0, said
+
+
+@pytest.mark.long
+def test_pods_of_0_4_0_get_the_default_buffers_without_a_restart(kubernetes, tmp_path: Path) -> None:
+    if kubernetes.lab is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    if subprocess.run(["git", "cat-file", "-e", RELEASES["0.4.0"]], cwd=ROOT, check=False).returncode:
+        pytest.skip("this checkout lacks the history with 0.4.0")
+    old = ["env", f"PYTHONPATH={check_out('0.4.0', tmp_path / '0.4.0').parent}", str(SHARDWRIGHT)]
+    (home := tmp_path / "cache").mkdir()
+    with pods_of(kubernetes.lab, home, import_engine(kubernetes.lab, home), "from-0-4") as pods:
+
+        def backlogs() -> set[int]:
+            return {server.info("replication")["repl_backlog_size"] >> 20 for server in pods.clients()}
+
+        def processes() -> set[str]:
+            return {server.info("server")["run_id"] for server in pods.clients()}
+
+        pods.write(("settings: {", "settings: {maxmemory: 2000mb, "))
+        with pods.start_program(old, "deploy") as process:
+            output = process.communicate(timeout=400)[0]
+        assert (process.returncode, backlogs()) == (0, {10}), output
+        before = processes()
+        code, output = pods.run("deploy")
+        assert (code, backlogs(), processes()) == (0, {20}, before), output

@@ -31,3 +31,7 @@ class Servers(Protocol):
     @property
     def settings(self) -> Settings:
         """All other settings."""
+
+    @property
+    def defaults(self) -> Settings:
+        """Further settings for the servers' files. A running server may lack them."""

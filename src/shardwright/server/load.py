@@ -42,6 +42,7 @@ class ServerLoad:
         client_memory: bytes of all clients' buffers together.
         largest_request, largest_reply: bytes of the largest buffers that a client used recently.
         replicas: number of online replicas; None if the server is itself a replica.
+        attached: number of replicas, including those that wait for a full copy.
         received: bytes per second that a replica receives from its primary.
         backlog: bytes of recent changes that the server keeps for replicas that reconnect.
         backlog_used: how many of them it has filled. They count towards `maxmemory`.
@@ -56,6 +57,8 @@ class ServerLoad:
         full_copies: full copies that it has begun for replicas since the start.
         cut_off: clients that it has disconnected since the start because their output buffer was full. Redis 7.0 does
             not count them, so it is 0.
+        counts_cut_off: whether it does.
+        save_seconds: how long its last snapshot, full copy or rewrite took; 0 if it has made none.
         paused: whether writes wait, as after CLIENT PAUSE. Only Valkey 8.1 and newer tell that.
         replicated: bytes that it has received from primaries since the start.
         rewrite: the new append-only file that it is writing, if any.
@@ -84,6 +87,9 @@ class ServerLoad:
     cut_off: int = 0
     paused: bool = False
     replicated: int = 0
+    counts_cut_off: bool = True
+    save_seconds: int = 0
+    attached: int = 0
     uncounted: int = 0
     overhead: int = 0
     backlog_used: int = 0
@@ -114,6 +120,7 @@ class ServerLoad:
             largest_request=_number(info, "client_recent_max_input_buffer"),
             largest_reply=_number(info, "client_recent_max_output_buffer"),
             replicas=None if info.get("role") == "slave" else replicas,
+            attached=_number(info, "connected_slaves"),
             received=_number(info, "instantaneous_input_repl_kbps") * 1024,
             backlog=_number(info, "repl_backlog_size"),
             snapshot_failed=info.get("rdb_last_bgsave_status") == "err",
@@ -124,6 +131,8 @@ class ServerLoad:
             flushes=sum(int(calls[1]) for name in _FLUSHES if (calls := _CALLS.match(info.get(name, "")))),
             full_copies=_number(info, "sync_full"),
             cut_off=_number(info, "client_output_buffer_limit_disconnections"),
+            counts_cut_off="client_output_buffer_limit_disconnections" in info,
+            save_seconds=max(_number(info, "rdb_last_bgsave_time_sec"), _number(info, "aof_last_rewrite_time_sec")),
             paused=info.get("paused_actions", "none") != "none",
             replicated=_number(info, "total_net_repl_input_bytes"),
             rewrite=AofRewrite.of(info),

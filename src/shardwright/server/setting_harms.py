@@ -19,6 +19,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.wording import duration, size
 from shardwright.server.limits import evictable_keys, replicas_to_write
 from shardwright.server.load import ServerLoad
+from shardwright.server.replica_buffers import OUTPUT_LIMITS, limits_by_class
 
 Settings = Mapping[str, str]
 NEVER = 10.0**9
@@ -166,8 +167,8 @@ def _buffers(load: ServerLoad, settings: Settings) -> Iterator[Harm]:
 
 def _output_limits(settings: Settings) -> dict[str, int]:
     """Return the lower of the hard and the soft limit, in bytes, for each class of clients that has one."""
-    words = settings.get("client-output-buffer-limit", "").lower().replace("slave", "replica").split()
-    found = {words[n]: [*filter(None, map(bytes_of, words[n + 1 : n + 3]))] for n in range(0, len(words), 4)}
+    classes = limits_by_class(settings.get(OUTPUT_LIMITS, ""))
+    found = {kind: [*filter(None, map(bytes_of, words.split()[:2]))] for kind, words in classes.items()}
     return {kind: min(limits) for kind, limits in found.items() if limits}
 
 

@@ -192,6 +192,8 @@ def test_small_disks_and_memory_are_warnings(environment: Environment, blueprint
     found = dict(host_warnings(spec, blueprint, replace(bare, disks=tuple(disks.items()))))
     assert set(found) == {"memory-small", "disk-small"}
     assert "30720 MiB" in found["memory-small"]
+    tight = replace(bare, memory_kib=31 * 1024**2 * len(blueprint.servers))
+    assert "3072 MiB each" in dict(host_warnings(replace(spec, replicas=1), blueprint, tight))["memory-small"]
 
 
 @pytest.mark.parametrize(

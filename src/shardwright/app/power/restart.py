@@ -26,6 +26,7 @@ from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import count, listed
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Supervisor
+from shardwright.server.sized_defaults import SIZED_DEFAULTS
 
 REASON = "you asked for it"
 _PASSING = ("nodes-silent", "sentinels-unsettled")
@@ -107,6 +108,12 @@ def _belongs_to_restart(step: Step) -> bool:
     return isinstance(step, Failover) or (isinstance(step, Restart) and not step.takes_over)
 
 
+def _with_reason(start: StartState) -> StartState:
+    """Defaults that the servers lack are left to a deploy, and hold up no restart."""
+    lines = {name: value for name, value in start.lines.items() if name not in SIZED_DEFAULTS}
+    return replace(start, reason=REASON, lines=lines)
+
+
 @dataclass(frozen=True, slots=True)
 class _Asked:
     """A `ports.Supervisor` that gives a reason to restart the `chosen` seats, and hides the reasons of all others."""
@@ -117,7 +124,7 @@ class _Asked:
     def started(self) -> Mapping[Seat, StartState]:
         """See `ports.Supervisor.started`."""
         return {
-            seat: replace(start, reason=REASON) if seat in self.chosen else StartState(start.pid, memory=start.memory)
+            seat: _with_reason(start) if seat in self.chosen else StartState(start.pid, memory=start.memory)
             for seat, start in self.supervisor.started().items()
         }
 

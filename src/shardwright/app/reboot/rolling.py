@@ -22,6 +22,7 @@ from shardwright.model.start_state import storage_losses
 from shardwright.modes.mode import Maintenance
 from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
+from shardwright.modes.replication.control.copy_buffers import buffer_hazards
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.modes.replication.control.last_copies import read_last_copy_hazards
 from shardwright.modes.replication.control.save_files import rewrite_aofs
@@ -126,6 +127,7 @@ class RollingReboot(Job[RebootStep]):
         groups = self.servers.look()
         hazards = [hazard for name in self.due for hazard in downtime_hazards(groups, name)]
         hazards += self._last_copy_hazards(groups)
+        hazards += self._buffer_hazards(groups)
         mode_hazards = self.servers.hazards(self.due)
         self.context.keys.allow(hazards)
         self._require_memory(groups)
@@ -271,6 +273,11 @@ class RollingReboot(Job[RebootStep]):
         for name in self.due:
             stopping = [seat for seat in seats if seat.host == name]
             yield from read_last_copy_hazards(stopping, seats, losses, self.context.transport)
+
+    def _buffer_hazards(self, groups: Sequence[Group]) -> Iterator[Hazard]:
+        shards = [{member.seat: member.view for member in group.members} for group in groups]
+        restarted = [seat for shard in shards for seat in shard if seat.host in self.due]
+        return buffer_hazards(restarted, shards, (), self.context)
 
     def _require_memory(self, groups: Sequence[Group]) -> None:
         starts = self.context.supervisor.started() if self.context.supervisor is not None else {}

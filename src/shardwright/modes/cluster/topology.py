@@ -48,6 +48,7 @@ class Topology:
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
         left_out: seats whose configuration files this run does not write. They keep their settings.
         modules: the modules of every server.
+        defaults: see `sized_defaults`.
         bundled: whether the engine is the one that comes with shardwright.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
     """
@@ -69,6 +70,7 @@ class Topology:
     inventory_addresses: frozenset[tuple[str, int]] | None = None
     modules: tuple[Module, ...] = ()
     bundled: bool = False
+    defaults: tuple[tuple[str, str], ...] = ()
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.wording import count
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.server.load import ServerLoad
 
@@ -43,21 +44,35 @@ def loop_findings(
         yield Finding("copies-repeat", Severity.ERROR, subject, message, HINT)
 
 
-def loop_since(before: Mapping[Seat, ObservedServer], now: Mapping[Seat, ServerLoad]) -> str:
-    """The first server that has broken off several full copies since `before`, in words; empty if none has."""
+def may_be_cut_off(primary: ObservedServer, replicas: Sequence[ObservedServer]) -> bool:
+    """Like `is_looping`, but one broken copy is enough, and so is a repeated one where the server does not say why."""
+    waiting = any(not replica.primary_link_up or replica.syncing for replica in replicas)
+    load = primary.load
+    return waiting and load.full_copies > len(replicas) and (load.cut_off > 0 or not load.counts_cut_off)
+
+
+def loop_since(before: Mapping[Seat, ObservedServer], now: Mapping[Seat, ServerLoad], least: int = REPEATS) -> str:
+    """The first server that has broken off at `least` so many full copies since `before`, in words; else empty."""
     for seat, load in now.items():
         earlier = before[seat].load if seat in before else load
-        broken = min(load.full_copies - earlier.full_copies, load.cut_off - earlier.cut_off)
-        if broken >= REPEATS:
-            return f"{seat} has broken off {broken} full copies meanwhile, because the buffer for a replica was full"
+        begun = load.full_copies - earlier.full_copies
+        broken = min(begun, load.cut_off - earlier.cut_off)
+        if broken >= least:
+            copies = count(broken, "full copy", "full copies")
+            return f"{seat} has broken off {copies} meanwhile, because the buffer for a replica was full"
+        if not load.counts_cut_off and begun - max(1, load.attached) >= REPEATS:
+            return (
+                f"{seat} has begun {begun} full copies meanwhile. If its log says 'output buffer limits', the buffer "
+                "for a replica was full"
+            )
     return ""
 
 
 def loop_cause(
-    before: Mapping[Seat, ObservedServer], now: Mapping[Seat, ObservedServer]
+    before: Mapping[Seat, ObservedServer], now: Mapping[Seat, ObservedServer], least: int = REPEATS
 ) -> tuple[str, str, str] | None:
     """The code, the cause and the hint, if a loop is the reason why a wait has not ended; else None."""
-    words = loop_since(before, {seat: server.load for seat, server in now.items()})
+    words = loop_since(before, {seat: server.load for seat, server in now.items()}, least)
     return ("copies-repeat", words, HINT) if words else None
 
 

@@ -19,6 +19,7 @@ from shardwright.model.server_modules import Module
 from shardwright.model.servers import Settings
 from shardwright.modes.replication.vanished_hosts import inventory_addresses
 from shardwright.modes.settings.server_configuration import persistence_settings
+from shardwright.server.sized_defaults import sized_defaults
 from shardwright.spec.model import ClusterSpec, Product, SentinelSpec
 
 SENTINEL = "sentinel"
@@ -70,6 +71,7 @@ class Topology:
         marked_sentinels: whether the inventory says which hosts get a Sentinel.
         proxies: the proxies that listen at the address of their server, so that a run can connect to them.
         serverless: the seats that have only a Sentinel, including those that leave.
+        defaults: see `sized_defaults`.
         bundled: whether the engine is the one that comes with shardwright.
     """
 
@@ -91,6 +93,7 @@ class Topology:
     modules: tuple[Module, ...] = ()
     serverless: tuple[Seat, ...] = ()
     bundled: bool = False
+    defaults: tuple[tuple[str, str], ...] = ()
 
     @property
     def sharded(self) -> bool:
@@ -153,6 +156,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         product=product.value,
         versions=spec.engine.version,
         bundled=spec.runs_bundled_engine,
+        defaults=sized_defaults(spec),
         modules=spec.modules,
         inventory_addresses=inventory_addresses(spec),
         marked_sentinels=bool(marked),

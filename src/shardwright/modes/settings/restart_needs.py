@@ -78,7 +78,7 @@ def reasons_by_host(
             ANNOUNCED_HOSTNAME,
             *ANNOUNCED_PORTS,
             *SET_LIVE,
-            *(name for name, _ in (*topology.settings, *topology.live)),
+            *(name for name, _ in (*topology.settings, *topology.live, *topology.defaults)),
         }
         reasons += _lines(view, _without_usual_bus(view, start.lines, told), told, set_live)
     return tuple(reasons)
@@ -126,7 +126,7 @@ def dropped_settings(
         table = table_of(view) if view is not None else None
         if view is None or table is None or start.replaced or not has_wanted_version(topology, view):
             continue
-        known = (*start.lines, *SET_LIVE, BUS, *dict(topology.settings), *dict(topology.live))
+        known = (*start.lines, *SET_LIVE, BUS, *dict((*topology.settings, *topology.live, *topology.defaults)))
         declared = {table.canonical(n) for n in known}
         for name in {table.canonical(name) for name in start.named} - declared - NO_REASON:
             directive = table.get(name)

@@ -77,7 +77,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "users": [*users.lines(security)],
         "modules": [*load_lines(spec.modules)],
         "live": servers.live,
-        "settings": servers.settings,
+        "settings": tuple(dict((*servers.settings, *servers.defaults)).items()),
     }
     return render("server/node.conf.j2", values)
 

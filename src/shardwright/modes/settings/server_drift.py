@@ -15,10 +15,12 @@ from shardwright.model.start_state import StartState
 from shardwright.model.wording import count
 from shardwright.modes.replication.held_servers import is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.settings.due_defaults import has_room_for_backlog
 from shardwright.modes.settings.restart_needs import reasons_by_host
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.config_lines import ConfigFile, line_differences
 from shardwright.server.host_drift import HostDrift
+from shardwright.server.replica_buffers import BACKLOG
 from shardwright.server.running_settings import SECRETS, undeclared
 from shardwright.server.settings_diff import differing_settings, is_live
 
@@ -95,6 +97,7 @@ def server_differences(
     """Differences of one server: its settings, its start, and its configuration file."""
     if view is not None:
         yield from _declared(topology, node, view, file)
+        yield from _changed_defaults(topology, node, view)
         yield from _undeclared(topology, node, view, file)
         if start is not None:
             yield from _outdated(topology, node, view, start)
@@ -125,9 +128,20 @@ def _declared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFi
         yield Drift("drift-setting", Truth.SERVER, node.name, name, _shown(value), _shown(found), fix, f"{hint}{said}")
 
 
+def _changed_defaults(topology: Wanted, node: Seat, view: ObservedServer) -> Iterator[Drift]:
+    """Settings that have neither our default nor the engine's. A full server keeps the backlog that it has."""
+    differing = differing_settings(dict(topology.defaults), view.settings, view.product, view.version)
+    if not has_room_for_backlog(topology, view):
+        differing.pop(BACKLOG, None)
+    hint = f"write it under settings to keep it; else  shardwright deploy {ENVIRONMENT}  sets it back"
+    for directive, found in undeclared(view, dict(topology.settings)) if differing else ():
+        if wanted := differing.get(directive.name):
+            yield Drift("drift-setting", Truth.SERVER, node.name, directive.name, wanted, _shown(found), Fix.LIVE, hint)
+
+
 def _undeclared(topology: Wanted, node: Seat, view: ObservedServer, file: ConfigFile | None) -> Iterator[Drift]:
     """Settings with a value other than their default that neither `cluster.yml` nor the configuration file sets."""
-    names = [name for name, _ in (*topology.live, *topology.settings)]
+    names = [name for name, _ in (*topology.live, *topology.settings, *topology.defaults)]
     written = file.wanted if file is not None else {}
     for directive, found in undeclared(view, [*names, *written]):
         default = directive.default or ""

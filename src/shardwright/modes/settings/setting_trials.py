@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from shardwright.model.plan import Configure, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.observed_server import ObservedServer
-from shardwright.modes.replication.resync_loop import BUFFERS, is_looping
+from shardwright.modes.replication.resync_loop import BUFFERS, may_be_cut_off
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.settings_diff import differing_settings, is_live
 
@@ -31,7 +31,7 @@ def buffer_steps(
     wanted: Wanted, seat: Seat, primary: ObservedServer, replicas: Sequence[ObservedServer]
 ) -> list[Configure]:
     """The changed buffers of a primary in a resync loop. They go first, and untried: until then, no replica links."""
-    if seat in wanted.left_out or not is_looping(primary, replicas):
+    if seat in wanted.left_out or not may_be_cut_off(primary, replicas):
         return []
     return [*setting_steps(seat, primary, {name: value for name, value in wanted.settings if name in BUFFERS})]
 

@@ -35,6 +35,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     compare_replicas,
     differing_replicas,
 )
+from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.run_context import RunContext
@@ -128,6 +129,7 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
     state = replace(_with_outdated(topology, state, consented, context), differing=differing)
     made = with_move_hazards(plan(topology, state), topology, state, context.transport, context.progress)
+    made = with_buffer_hazards(made, state.views, state.data_of, topology.settings, context)
     refuse_restart_without_modules(topology, made.phases, state.views, context.transport)
     forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}
     outcome = Outcome(topology, state, made, context.record, forgot, known, comparison)

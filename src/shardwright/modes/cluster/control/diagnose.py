@@ -52,7 +52,7 @@ def unmet_error(
     code, cause, hint = (
         _connection_cause(state, transport, prober, login)
         or disk_cause(state.views, supervisor)
-        or loop_cause((before or state).views, state.views)
+        or loop_cause((before or state).views, state.views, least=1)
         or _vague_cause(state, work)
     )
     lines = [f"- {seat}: {lack}" for seat, lack in islice(unmet.items(), SHOWN)]

@@ -30,6 +30,7 @@ from shardwright.server.function_libraries import hashes, read_libraries
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
+from shardwright.server.sized_defaults import SIZED_DEFAULTS
 
 ALWAYS = (
     "maxmemory",
@@ -44,12 +45,13 @@ ALWAYS = (
     "cluster-databases",
     "dir",
     ON_EXIT,
+    *SIZED_DEFAULTS,
 )
 """Settings that are read even if `cluster.yml` does not name them.
 
 They show whether a target has memory and databases for more slots, whether clients can connect, write and follow
 redirections, how long the servers refuse a forgotten node, whether a restore is unfinished, whether their data
-directories exist, and whether they save when they stop.
+directories exist, whether they save when they stop, and how much they keep for replicas.
 """
 TIMEOUT = 5.0
 """Seconds that one node has for one look, including the connection."""

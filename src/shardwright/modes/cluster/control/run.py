@@ -44,6 +44,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     differing_replicas,
     replica_findings,
 )
+from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
@@ -154,6 +155,7 @@ def _foreseen(
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
     made = with_move_hazards(made, topology, state, transport, context.progress)
+    made = with_buffer_hazards(made, state.views, state.data_of, fitted.settings, replace(context, transport=transport))
     made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
     return PlanPreview(made, price_plan(made, state, transport), basis_of)
 

@@ -16,7 +16,7 @@ def buffers_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None
     steps: list[Configure] = []
     for seat in topology.nodes:
         primary = state.nodes[seat]
-        if primary.view.load.cut_off:
+        if primary.view.load.full_copies > 1:
             steps += buffer_steps(topology, seat, primary.view, state.replicas_of(primary))
     steps = [step for step in steps if (step.node, step.setting) not in state.refused]
     if not steps:

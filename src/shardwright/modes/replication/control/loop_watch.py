@@ -28,7 +28,7 @@ class LoopWatch:
         """Whether a server has broken off several copies by now. Asks only once in a `PAUSE`."""
         if self._clock.now() - self._looked < PAUSE:
             return False
-        answers = self._transport.ask(dict.fromkeys(self._before, (("INFO", "stats"),)), timeout=TIMEOUT)
+        answers = self._transport.ask(dict.fromkeys(self._before, (("INFO", "stats", "replication"),)), timeout=TIMEOUT)
         self._looked = self._clock.now()
         loads = {
             seat: ServerLoad.of(parse_fields(answer[0].decode("utf-8", "replace")))

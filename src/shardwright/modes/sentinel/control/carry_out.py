@@ -180,7 +180,7 @@ class PhaseRunner:
     ) -> ApplyError:
         supervisor = self.context.supervisor
         error = timed_out(phase.name, phase.limit, detail, LOOK_CLOSER)
-        if found := disk_cause(state.servers, supervisor) or loop_cause(before.servers, state.servers):
+        if found := disk_cause(state.servers, supervisor) or loop_cause(before.servers, state.servers, least=1):
             code, cause, hint = found
             error = ApplyError(code, f"{error.message}\nlikely cause: {cause}", hint=hint)
         if supervisor is None:

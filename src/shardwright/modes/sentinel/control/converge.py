@@ -23,6 +23,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     compare_replicas,
     differing_replicas,
 )
+from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_unreviewed
@@ -105,7 +106,8 @@ def converge(topology: Topology, context: RunContext, saved_plan: SavedPlan | No
     if context.restarts:
         refuse_upgrade_path(state.servers, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
-    first = made = plan(topology, _judged(topology, state, consented, differing, context))
+    made = plan(topology, _judged(topology, state, consented, differing, context))
+    first = made = with_buffer_hazards(made, state.servers, lambda _: topology.name, topology.settings, context)
     refuse_restart_without_modules(topology, first.phases, state.servers, context.transport)
     runner, rounds = PhaseRunner(topology, context, consented), ROUNDS + len(first.phases)
     for turn in count(1):

@@ -24,10 +24,12 @@ from shardwright.server.error_replies import silence_reason
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
+from shardwright.server.sized_defaults import SIZED_DEFAULTS
 
 ALWAYS = (
     *("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", ON_EXIT),
     *("cluster-enabled", "dir", ANNOUNCED_IP, ANNOUNCED_PORT),
+    *SIZED_DEFAULTS,
 )
 """Settings to read even if `cluster.yml` does not have them. They are needed to judge other changes, and to check
 the data directory and the announced address."""

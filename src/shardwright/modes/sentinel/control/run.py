@@ -21,6 +21,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     differing_replicas,
     replica_findings,
 )
+from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
 from shardwright.modes.replication.control.large_keys import large_key_findings
 from shardwright.modes.replication.stale_plan import unreviewed
 from shardwright.modes.run_context import RunContext
@@ -106,6 +107,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     restarts, expected = rejected_sentinels.forecast(topology, state, context)
     expected = replace(expected, differing=differing_replicas(state.links, context, deep=context.deep))
     made = plan(topology, with_clients(topology, expected, context.transport))
+    made = with_buffer_hazards(made, state.servers, lambda _: topology.name, topology.settings, context)
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *made.phases, *logins.after)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
     return PlanPreview(made, price(made, topology, state), facts)

@@ -15,6 +15,7 @@ from shardwright.model.servers import Settings
 from shardwright.model.start_state import StartState, storage_losses
 from shardwright.model.wire import Silence
 from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.settings.due_defaults import due_defaults
 from shardwright.modes.settings.restart_needs import (
     dropped_settings,
     is_same_process,
@@ -87,8 +88,8 @@ def ask_hosts(
     """Ask the hosts how their servers were started.
 
     Returns:
-        The settings that no file has any more, with their defaults; how each server was started; and the settings that
-        servers run with, as far as they must be compared.
+        The settings that no file has any more, with their defaults, and the `due_defaults`; how each server was started;
+        and the settings that servers run with, as far as they must be compared.
     """
     starts = supervisor.started()
     default = dropped_settings(topology, views, starts)
@@ -98,7 +99,7 @@ def ask_hosts(
     found = {seat: names for seat, names in settings_to_read(starts).items() if seat in views}
     answers = transport.ask({e: (("CONFIG", "GET", *names),) for e, names in found.items()}, timeout=TIMEOUT)
     told = {e: parse_settings(answer[0]) for e, answer in answers.items() if not isinstance(answer, Silence)}
-    return tuple(default.items()), starts, told
+    return (*default.items(), *due_defaults(topology, views, starts).items()), starts, told
 
 
 def _with_run_id(start: StartState, view: ObservedServer | None) -> StartState:

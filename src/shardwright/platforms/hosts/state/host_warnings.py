@@ -12,6 +12,8 @@ from shardwright.platforms.hosts.state.model import DiskState, HostState
 from shardwright.platforms.hosts.state.module_files import unloaded_modules
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
+from shardwright.server.replica_buffers import OUTPUT_LIMITS, replica_limit
+from shardwright.server.sized_defaults import sized_defaults
 from shardwright.spec.memory_room import fitting_maxmemory
 from shardwright.spec.model import ClusterSpec, ServiceManager
 
@@ -77,6 +79,8 @@ def _memory(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
     limit, servers = _memory_limit(spec), len(blueprint.servers)
     if not servers:
         return
+    defaults = dict(sized_defaults(spec))
+    buffer = replica_limit(defaults).soft if OUTPUT_LIMITS in defaults else 0
     saves = bool(spec.persistence.aof or spec.persistence.save)
     fitting = fitting_maxmemory(state.memory_kib * 1024, servers, saves=saves)
     if fitting and not spec.setting("maxmemory", ""):
@@ -88,6 +92,12 @@ def _memory(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterat
     if limit and state.memory_kib and limit * servers > state.memory_kib * 1024:
         text = f"{servers} x maxmemory {limit >> 20} MiB is more than the host's memory, {state.memory_kib >> 10} MiB"
         yield "memory-small", text + (f"; {fitting} fits" if fitting else "")
+    elif state.memory_kib and buffer and (limit + buffer) * servers > state.memory_kib * 1024:
+        text = (
+            f"{servers} x maxmemory {limit >> 20} MiB leaves no room for {buffer >> 20} MiB each of buffers for replicas "
+            f"in the host's {state.memory_kib >> 10} MiB; lower maxmemory to {fitting}, or set {OUTPUT_LIMITS} for replicas"
+        )
+        yield "memory-small", text
 
 
 def _outgoing(blueprint: Blueprint, state: HostState) -> str:
