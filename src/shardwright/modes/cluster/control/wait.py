@@ -115,7 +115,9 @@ class PhaseWait:
                 state, unmet = self._check(phase, before, joining, returning, trial)
                 if not unmet and not pending:
                     return WaitResult(state, {})
-                if copies and (downtime.is_too_long(unmet) or loops.sees_loop()):
+                if copies and downtime.is_too_long(unmet):
+                    break
+                if (copies or phase.until in (Until.RESTARTED, Until.READY)) and loops.sees_loop():
                     break
                 self._tell(wait, unmet)
                 work.seats = self._with_their_shards(unmet)
