@@ -242,7 +242,7 @@ class Rotation:
         Returns whether each accepted it, and the servers that did not answer.
         """
         answers = self.ask_as(login, dict.fromkeys(seats, (("PING",),)))
-        lets_in = {e: not isinstance(a, Silence) and not isinstance(a[0], ReplyError) for e, a in answers.items()}
+        lets_in = {seat: _is_logged_in(answer) for seat, answer in answers.items()}
         unheard = {e for e, a in answers.items() if isinstance(a, Silence) and a.reason != "unauthorised"}
         return {e: takes for e, takes in lets_in.items() if e not in unheard}, tuple(sorted(unheard))
 
@@ -374,6 +374,13 @@ def _not_admitted(seats: Iterable[Seat], why: str) -> ApplyError:
         f"{_listed(sorted(seats))} {why}",
         hint="all servers can still log in to each other; fix what the server reports, then run the same command again",
     )
+
+
+def _is_logged_in(answer: Answer) -> bool:
+    """A user who may not send PING has logged in, too. The role `exporter` is such a user on Sentinels."""
+    if isinstance(answer, Silence):
+        return False
+    return not isinstance(answer[0], ReplyError) or lacks_right(answer[0].message)
 
 
 def _listed(seats: Sequence[Seat]) -> str:
