@@ -131,7 +131,10 @@ def test_backups_are_kept_listed_checked_and_restored_there(site: Site, target: 
     assert site.clients().mget_nonatomic([*KEYS]) == [value.encode() for value in KEYS.values()]
     if target.tool == "restic":
         target.restic("forget", "--keep-last", "1")
-        assert target.names() == {empty}
+        assert target.names() - {"places.loaded.json"} == {empty}
+    else:  # the keys are back, so only its check speaks for the first one
+        newest, _ = back_up(target.place, "--keep", "1")
+        assert target.names() == {full, newest}
 
 
 @pytest.mark.long
@@ -170,10 +173,10 @@ def test_a_schedule_is_watched_there_and_a_torn_backup_fails_its_drill(site: Sit
     assert ("[backup-too-old]" in verified, "[backup-drill-failed]" in verified) == (True, True), verified
     assert "[backup-newest]" in run("backup", "delete", f"{target.place}/{good.name}").stderr
     name = succeeds("backup", ".", *engine()).stdout.strip().rpartition("/")[2]
-    assert target.names() - {"places.drill.json"} == {good.name, torn.name, name}
+    assert target.names() - {"places.drill.json", "places.loaded.json"} == {good.name, torn.name, name}
     assert f"a restore of {name}" in run("verify", ".").stdout
     succeeds("backup", "delete", f"{target.place}/{good.name}")
-    assert target.names() - {"places.drill.json"} == {torn.name, name}
+    assert target.names() - {"places.drill.json", "places.loaded.json"} == {torn.name, name}
     succeeds("backup", "schedule", ".", "--out", "units")
     assert "RequiresMountsFor" not in Path("units/shardwright-backup-places.service").read_text()
 

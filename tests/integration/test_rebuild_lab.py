@@ -220,7 +220,7 @@ def test_backups_and_drills_on_an_nfs_mount(lab: Lab, nfs: NfsServer, tmp_path: 
         guest.exec(f"mount -t nfs4 -o {NFS_OPTIONS} {nfs.address}:/export /mnt")
         for verb in ("create", "drill"):
             guest.exec(f"SHARDWRIGHT_PASSWORD={shlex.quote(CANARY)} {SHARDWRIGHT} backup {verb} {tmp_path}", 600)
-    folder, record = sorted((nfs.directory / "sets").iterdir())
+    folder, record, _loaded = sorted((nfs.directory / "sets").iterdir())
     assert '"keys": 600, "failure": ""' in record.read_text()
     assert "good: 3 shards, 600 keys" in succeed(site, f"backup check {folder}")
 

@@ -1,4 +1,4 @@
-"""Which security fixes a version lacks, from `data/releases.toml`.
+"""Which security fixes a version lacks, and which faults it has, from `data/releases.toml`.
 
 Packages of a distribution contain fixes under their own suffix (``7.0.15-1~deb12u7``), which servers do not report. So
 only the caller can tell whether the version is the whole truth.
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from shardwright.engines.releases import PRODUCTS, release_data
-from shardwright.engines.version import Version
+from shardwright.engines.version import Version, VersionRange
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +21,24 @@ class Advisory:
     month: str
     flaws: str
     fixed: Version
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """A fault that can cost data: what the engine does, how to avoid it, and where it is described."""
+
+    text: str
+    advice: str
+    source: str
+
+
+def known_faults(product: str, version: Version) -> list[Fault]:
+    """The faults that this version may have."""
+    faults = []
+    for row in release_data()[product].get("faults", ()) if product in PRODUCTS else ():
+        if VersionRange.parse(row["versions"]).contains(version):
+            faults.append(Fault(row["fault"], row["advice"], row["source"]))
+    return faults
 
 
 def newest_advisory(product: str, version: Version, *, cluster: bool) -> Advisory | None:

@@ -25,7 +25,8 @@ def status_text(report: Report, width: int | None = None) -> str:
         width: width of the terminal; None without a terminal.
     """
     # Missing security fixes explain no incident. Deploys and `verify` name them, and so does the JSON.
-    report = replace(report, findings=tuple(f for f in report.findings if f.code != "version-insecure"))
+    of_version = ("version-insecure", "version-faulty")
+    report = replace(report, findings=tuple(f for f in report.findings if f.code not in of_version))
     rows = [row for shard in report.shards for row in _rows(shard, bool(report.slots_wanted))]
     rows += [("", "", *_server(row)) for row in report.spares]
     titles = TITLES if report.slots_wanted else ("name", *TITLES[1:])

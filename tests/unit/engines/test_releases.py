@@ -57,12 +57,18 @@ def test_a_listed_format_does_not_make_the_types_of_a_series_known(engine):
     assert not is_known_series(product, Version.parse(version))
 
 
-def insecure(version, **fields):
+def insecure(version, code="version-insecure", **fields):
     wanted = replace(topology(shards=3, replicas=1), **fields)
     cluster = FakeCluster.of(wanted, seed=1, version=version)
     report = form_and_verify(wanted, RunContext(cluster.transport(), cluster.clock, cluster.prober())).report
     assert report.healthy
-    return [(finding.message, finding.hint) for finding in report.findings if finding.code == "version-insecure"]
+    return [(finding.message, finding.hint) for finding in report.findings if finding.code == code]
+
+
+def test_a_run_warns_once_of_a_fault_of_its_version():
+    ((message, hint),) = insecure("8.8.0", "version-faulty", product="redis")
+    assert ("can't load" in message, "MAXLEN" in hint) == (True, True)
+    assert insecure("9.1.2", "version-faulty") == []
 
 
 def test_a_run_says_it_in_one_line_and_only_where_it_is_true():

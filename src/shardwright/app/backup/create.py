@@ -136,7 +136,7 @@ class _Backup(Job[BackupStep]):
     def _copy_to(self, second: Destination) -> None:
         with self._naming_the_backup("complete, but only in"):
             old = self._old_sets
-            keep = Retention(old.keep, [listed.folder.name for listed in old.spared], sorted(old.owner_digests))
+            keep = Retention(old.keep, old.kept_names, sorted(old.owner_digests))
             with self.session.context() as context:
                 copy_backup(self.session.environment.spec, self._folder, self._backup, second, keep, context)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from itertools import islice
 
+from shardwright.app.backup.loaded_sets import loaded_names
 from shardwright.app.session import Session
 from shardwright.backups.control.store import open_store
 from shardwright.backups.ownership import likely_own, may_delete
@@ -25,6 +26,7 @@ class OldSets:
     Attributes:
         keep: how many whole sets stay; None if nothing may be deleted.
         spared: the sets that stay, because they have far more keys than the later ones.
+        loaded: the newest set that a server has loaded, which stays too; None if there is none.
     """
 
     def __init__(self, session: Session, place: Place, newest: BackupSet, keep: int | None) -> None:
@@ -36,6 +38,24 @@ class OldSets:
         self._rows = [] if newest.partial else self._list()
         self._others = [listed for listed in self._rows if listed.folder.name != newest.name]
         self.spared = before_collapse(newest, self._others)
+        self.loaded = self._newest_loaded()
+
+    @property
+    def kept_names(self) -> list[str]:
+        """The names of the sets that stay, however old they are."""
+        return [listed.folder.name for listed in (*self.spared, self.loaded) if listed is not None]
+
+    def _newest_loaded(self) -> ListedSet | None:
+        if self.keep is None:
+            return None
+        try:
+            names = loaded_names(self._store, self._newest.cluster)
+        except (OSError, ObservationError) as error:
+            reason = error.message if isinstance(error, ObservationError) else error
+            self._session.warn(f"no old backup was deleted: {reason} [backups-unreadable]")
+            self.keep = None
+            return None
+        return next((listed for listed in self._own if listed.backup and listed.backup.name in names), None)
 
     def _list(self) -> list[ListedSet]:
         cluster, name = self._newest.cluster, self._newest.name
@@ -82,6 +102,10 @@ class OldSets:
             raise ApplyError("backup-not-deleted", text, hint=hint)
         self._report_others(self.keep)
         expired = expired_sets(newest, self._own, self.keep)
+        if self.loaded is not None and self.loaded in expired:
+            expired.remove(self.loaded)
+            check = f"shardwright backup check {shlex.quote(str(self._place / newest.name))}"
+            self._session.notes.append(f"kept {self.loaded.folder.name} until a newer backup has been loaded: {check}")
         if not expired:
             return
         names = [listed.folder.name for listed in expired]

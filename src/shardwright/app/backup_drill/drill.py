@@ -17,6 +17,7 @@ from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.backup.chosen_set import chosen_set
+from shardwright.app.backup.loaded_sets import note_loaded
 from shardwright.app.backup.local_engine import engine_of_program, local_engine, local_modules
 from shardwright.app.backup.owner import owner_without_session
 from shardwright.app.backup.recovery import recorded_drill
@@ -96,6 +97,8 @@ def drill_backup(environment: Environment, place: Place, request: Request, progr
                     session.mode.deploy(context, extra_findings=(), saved_plan=None)
                     restored = _restore(session, context, source, program, rebuild)
                     measured.seconds, measured.keys = time.monotonic() - began, restored.keys
+                    if not source.skipped and (warning := note_loaded(source.folder, backup)):
+                        session.warn(warning)
                     text = f"{count(restored.keys, 'key')} of {backup.name}, made {backup.made}, were restored"
                     text += f" in {duration(measured.seconds)}{restored.remarks}; {rebuild}"
                     finding = Finding("restored", Severity.INFO, backup.cluster, text)

@@ -161,12 +161,15 @@ def check(
     """Load the backup in FOLDER into a throw-away server on this machine, and count its keys."""
     from shardwright.app.backup.check import check_backup
     from shardwright.app.backup.chosen_set import named_set
+    from shardwright.app.backup.loaded_sets import note_loaded
     from shardwright.backups.retention import lack_of
     from shardwright.model.wording import count
 
     with _progress() as progress, named_set(folder, identity, signers, progress) as source:
         keys = check_backup(source, progress, server, modules)
     made = source.backup
+    if warning := note_loaded(folder, made):
+        echo(f"warning: {warning}", err=True)
     if as_json:
         echo_json(_fields(folder, made) | {"keys": keys})
         return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from shardwright.engines import newest_advisory
+from shardwright.engines.advisories import known_faults, newest_advisory
 from shardwright.engines.version import Version, VersionRange
 from shardwright.errors import SpecError
 from shardwright.model.option_words import ENVIRONMENT
@@ -34,6 +34,7 @@ def running(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[
     yield from versions
     for product, version in sorted({(server.product, server.version) for server in servers.values()}):
         yield from _advised(wanted, product, version)
+        yield from _faults(product, version)
     settings = [finding for seat, server in servers.items() for finding in _settings(wanted, seat, server)]
     yield from settings
     yield from module_findings(wanted, servers)
@@ -93,6 +94,13 @@ def _advised(wanted: Wanted, product: str, text: str) -> Iterator[Finding]:
     else:
         message = f"{engine} {lack}, unless its package has backported them; {advisory.fixed} has them"
     yield Finding("version-insecure", Severity.WARNING, engine, message)
+
+
+def _faults(product: str, text: str) -> Iterator[Finding]:
+    engine, version = f"{product} {text}", _parsed(text)
+    for fault in known_faults(product, version) if version else ():
+        hint = f"{fault.advice}: {fault.source}"
+        yield Finding("version-faulty", Severity.WARNING, engine, f"{engine} {fault.text}", hint)
 
 
 def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
