@@ -336,6 +336,18 @@ def test_tls_with_a_new_password_and_a_new_certificate(empty: SentinelPods) -> N
 
 
 @pytest.mark.long
+def test_haproxy_passes_tls_through_and_follows_a_handover(empty: SentinelPods) -> None:
+    ha = empty
+    ha.pods.write(MODE, lines("tls: true", EXPORTERS.splitlines()[0], PROXIES))
+    ha.deploy()
+    ha.login |= {"ssl": True, "ssl_ca_certs": str(ha.pods.directory / "tls/ca.crt"), "ssl_check_hostname": True}
+    ha.await_release()
+    assert f"haproxy: rediss://cache{ha.domain}:6379" in ha.pods.run("connect")[1]
+    with no_write_lost(lambda: ha.at("cache")):
+        hands_over(ha)
+
+
+@pytest.mark.long
 def test_redis_7_hands_over_with_a_pause_and_becomes_valkey(empty: SentinelPods) -> None:
     name = import_redis_7(empty.pods)
     empty.pods.write(MODE, lines(EXPORTERS), (empty.pods.image, name), ("engine: valkey", "engine: redis"))

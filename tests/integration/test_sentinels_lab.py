@@ -119,6 +119,21 @@ def test_each_host_runs_a_server_and_a_sentinel_of_its_own(made: Deployment) -> 
     assert made.run().changed_nothing
 
 
+@pytest.mark.long
+def test_proxies_reload_under_systemd_and_keep_their_clients(made: Deployment) -> None:
+    spec = (made.directory / "cluster.yml").read_text()
+    address, host = next(iter(made.hosts.items()))
+    with client(address, 16379).client() as held:
+        before = held.client_id()
+        for seconds in (4, 3):
+            made.write(spec.replace("down_after: 3", f"down_after: {seconds}"))
+            changed = made.run()
+            assert is_proved(changed), changed
+        assert held.client_id() == before
+    assert host.exec("journalctl -u shardwright-trial-haproxy@16379").stdout.count("New worker") == 3
+    assert made.run().changed_nothing
+
+
 def test_a_lost_host_is_replaced_and_comes_back_as_a_replica(lab: Lab, made: Deployment) -> None:
     old = made.primary()
     assert old is not None
@@ -345,14 +360,14 @@ def test_ansible_replaces_the_host_of_the_primary(lab: Lab, made: Deployment) ->
     made.write_everywhere("moved")
     added = row(new).replace(f"zone: {new.zone}", f"zone: {old.zone}")
     made.write(text.replace(row(old), f"{row(old, ', leaving: true')}\n{added}"))
-    played = made.play("-e", '{"cluster_allow": ["disconnects-clients"]}', timeout=600)
+    played = made.play(timeout=600)
     assert played.code == 0, played
     removed = made.run("remove", "--limit", old.name, "--data", "allow=stops-servers")
     assert removed.code == 0, removed
     made.write(text.replace(row(old), added))
     made.hosts[new.address] = new
     del made.hosts[old.address]
-    again = made.run("cluster", "--data", "allow=disconnects-clients")
+    again = made.run()
     assert is_proved(again), again
     for address in made.hosts:
         said = client(address, 26379).sentinel_master("cache")

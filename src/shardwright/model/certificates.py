@@ -22,6 +22,11 @@ class Leaf:
     key: Secret
 
     @property
+    def digest(self) -> str:
+        """A short hash of the certificate, without its key."""
+        return sha256(self.certificate.encode()).hexdigest()[:16]
+
+    @property
     def pem(self) -> str:
         """Certificate and key in one text. In one file, both are replaced at once, so they always match."""
         return f"{self.certificate.rstrip()}\n{self.key.reveal().rstrip()}\n"

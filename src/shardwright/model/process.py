@@ -34,6 +34,7 @@ class Home:
         hostname: host name that it announces to clients; empty for none.
         ca: path of the CA certificates that it trusts; empty without TLS.
         certificate: path of its certificate; empty without TLS.
+        certificate_digest: changes with that certificate; empty if the platform restarts processes for a new one.
         key: path of the certificate's key; empty if it is in the same file.
         dns_only: whether its certificate lacks `address`.
         peers: host and client port of the server on each seat, by the name of the seat.
@@ -53,6 +54,7 @@ class Home:
     dns_only: bool = False
     peers: Mapping[str, tuple[str, int]] = field(default_factory=dict)
     announce: str = ""
+    certificate_digest: str = ""
 
     def route(self, host: str) -> str:
         """The address to connect to for a server that announces `host`. A NAT may not lead back to its own host."""
@@ -72,6 +74,19 @@ class ProcessFile:
     name: str
     render: Callable[[Home], str]
     secret: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Reloads:
+    """How a sidecar takes a new script without a restart: the platform runs it with the argument ``reload``.
+
+    Attributes:
+        restart_key: stands for all that only a restart can change. The script notes it after its own hash and a colon.
+        earlier_script: the hash of an earlier release's script that is as good as the current one; empty if none is.
+    """
+
+    restart_key: str
+    earlier_script: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +142,7 @@ class Process:
             drift.
         sidecar: whether it only accompanies the servers, as an exporter does. It has no data, and a deploy restarts it
             whenever its files differ. Its first file is a shell script that execs the program.
+        reloads: for a sidecar that can keep its clients while it takes a new script.
         needs: what else it needs from the platform. Only a server has any.
     """
 
@@ -141,6 +157,7 @@ class Process:
     keeps: tuple[str, ...] = ()
     sidecar: bool = False
     needs: Needs = Needs()
+    reloads: Callable[[Home], Reloads] | None = None
 
     @property
     def has_bus(self) -> bool:

@@ -44,9 +44,9 @@ def check(draft: Draft) -> None:
     if section.secret:
         hint = "write ca, cert and key: paths of files beside cluster.yml"
         draft.refuse("platform-unlike", ("tls", "secret"), "platform: hosts", "platform: kubernetes", hint, key=True)
-    if draft.given("haproxy"):
-        hint = "remove one of them; clients that know Sentinels need no haproxy"
-        draft.refuse("not-yet", ("haproxy",), "haproxy and tls", "one of them, in this version", hint, key=True)
+    if draft.given("haproxy") and section.certificate_users:
+        hint = "remove one of them: servers would see the certificate of haproxy, and not that of its client"
+        draft.refuse("tls-options", ("tls", "certificate_users"), "certificate_users and haproxy", "one of them", hint)
     if draft.with_sentinels and (section.port_offset or section.plain):
         hint = f"remove port_offset and plain: Sentinels know each server by one port{_STOP_FIRST}"
         draft.refuse("not-with-sentinels", ("tls",), "a second port", "one port with mode: sentinel", hint)
@@ -95,9 +95,6 @@ def _check_pods(draft: Draft, section: TlsSection) -> None:
         if getattr(section, name):
             wanted = "none with platform: kubernetes"
             draft.refuse("not-on-kubernetes", ("tls", name), name, wanted, hint, key=True)
-    if draft.given("haproxy"):
-        hint = "remove one of them; clients that know Sentinels need no haproxy"
-        draft.refuse("not-yet", ("haproxy",), "haproxy and tls", "one of them on Kubernetes", hint, key=True)
     kubernetes = draft.get("kubernetes", KubernetesSection)
     if kubernetes is not None and kubernetes.adopt:
         hint = "take over the cluster without tls; then stop it, and deploy with tls"

@@ -3,29 +3,46 @@
 from __future__ import annotations
 
 from functools import partial
+from hashlib import sha256
 
 from shardwright.model.endpoint import host_port
-from shardwright.model.process import Home, Process, ProcessFile, beside
+from shardwright.model.process import Home, Process, ProcessFile, Reloads, beside
 from shardwright.modes.sentinel.topology import PROXY, SENTINEL, Topology
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.sentinel import PORT_DISTANCE
+from shardwright.spec.tls_model import AuthClients
 
 CLIENTS = 10_000
 """How many clients a proxy takes at least: the default of `maxclients`."""
+_CLIENT_CERTIFICATES = {AuthClients.YES: "required", AuthClients.OPTIONAL: "optional", AuthClients.NO: "none"}
 
 
 def proxies(spec: ClusterSpec, topology: Topology) -> tuple[Process, ...]:
     """The proxy on each seat; empty if `spec` has none."""
     if spec.haproxy is None:
         return ()
-    script = ProcessFile("conf", partial(_start_script, spec, topology), secret=spec.security.closed)
-    return (Process(PROXY, "haproxy", {"clients": spec.haproxy.port_offset}, (script,), ready="clients", sidecar=True),)
+    script = ProcessFile("conf", partial(_script, "haproxy", spec, topology), secret=spec.security.closed)
+    ports, reloads = {"clients": spec.haproxy.port_offset}, partial(_reloads, spec, topology)
+    return (Process(PROXY, "haproxy", ports, (script,), ready="clients", sidecar=True, reloads=reloads),)
 
 
-def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
+def _reloads(spec: ClusterSpec, topology: Topology, home: Home) -> Reloads:
+    """A proxy of release 0.4 can't reload. It keeps running until the spec changes it, so an upgrade cuts no client."""
+    earlier = sha256(_script("haproxy-0.4", spec, topology, home).encode()).hexdigest()
+    return Reloads(_restart_key(spec, home), earlier if spec.tls is None else "")
+
+
+def _restart_key(spec: ClusterSpec, home: Home) -> str:
+    """A reload can't change the program. Another address would lock clients out, so that needs consent, too."""
+    assert spec.haproxy is not None
+    return sha256(f"{spec.haproxy.program} {spec.haproxy.address(home.address)}".encode()).hexdigest()[:12]
+
+
+def _script(template: str, spec: ClusterSpec, topology: Topology, home: Home) -> str:
     """The script that writes the configuration of haproxy, checks it and starts haproxy."""
     assert spec.haproxy is not None
+    assert spec.sentinel is not None
     login = spec.security.sidecar_login
     places = {seat: home.peers[seat.name] for seat in topology.all_servers}
     serverless = {seat: home.peers[seat.name] for seat in topology.serverless}
@@ -35,7 +52,14 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
         "run": home.data,
         "program": spec.haproxy.program,
         "listen": host_port(spec.haproxy.address(home.address), home.ports["clients"]),
-        "any_address": spec.kubernetes is not None,  # a pod may have IPv4, IPv6 or both
+        "in_pod": spec.kubernetes is not None,
+        "restart_key": _restart_key(spec, home),
+        "down_after": spec.sentinel.down_after,
+        "ca": home.ca,
+        "certificate": home.certificate,
+        "certificate_digest": home.certificate_digest,
+        "key": home.key,
+        "client_certificates": _CLIENT_CERTIFICATES[spec.tls.auth_clients] if spec.tls else "",
         "port": home.ports["clients"],
         "clients": max(CLIENTS, int(dict(spec.settings).get("maxclients", 0))),
         "login": _resp("AUTH", login.user, login.password.reveal()) if login else "",
@@ -52,7 +76,7 @@ def _start_script(spec: ClusterSpec, topology: Topology, home: Home) -> str:
             if beside(seat, SENTINEL) in watching
         ],
     }
-    return render("sidecar/haproxy.sh.j2", values)
+    return render(f"sidecar/{template}.sh.j2", values)
 
 
 def _resp(*words: str) -> str:

@@ -216,6 +216,7 @@ def _running(
         hostname=site.host.hostname,
         ca=paths.trusted(certificates.ca_name) if certificates is not None else "",
         certificate=paths.certificate,
+        certificate_digest=certificates.leaf(seat).digest if certificates is not None else "",
         dns_only=certificates is not None and site.host.name in (certificates.dns_only | certificates.public_only),
         peers=peers,
     )
@@ -230,6 +231,7 @@ def _running(
         started=f"{paths.run_of(port)}/config.sha256",
         process=process.name,
         clients=_client_ports(site.spec, port, ports.get("tls", 0)),
+        reloads=process.reloads(home) if process.reloads is not None else None,
     )
     return Running(process, home, instance)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from shardwright.model.endpoint import Endpoint
-from shardwright.model.process import SERVER, Needs, beside
+from shardwright.model.process import SERVER, Needs, Reloads, beside
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.firewall.rules import Rules
@@ -138,6 +138,7 @@ class Instance:
         started: a file that exists while the server runs. It has the sha256 (hex) of the configuration that the server
             started with.
         clients: all ports for clients; empty if the port of `endpoint` is the only one.
+        reloads: None if only a restart gives it a new configuration.
     """
 
     seat: Seat
@@ -150,6 +151,7 @@ class Instance:
     started: str = ""
     process: str = SERVER
     clients: tuple[int, ...] = ()
+    reloads: Reloads | None = None
 
     @property
     def name(self) -> str:

@@ -1,7 +1,7 @@
 """What sidecars need on a host: the exporters and proxies that run beside the servers. Pure.
 
-They have no data. So a deploy restarts them whenever their files differ, and stops those that `cluster.yml` no longer
-has. Only proxies need consent for that. If a sidecar does not start, that is a warning.
+They have no data. So a deploy reloads or restarts them whenever their files differ, and stops those that `cluster.yml` no
+longer has. Only to restart or stop a proxy needs consent. If a sidecar does not start, that is a warning.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def program_refusals(who: str, blueprint: Blueprint, state: HostState) -> Iterat
 
 
 def sidecar_services(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, Action]]:
-    """Start and restart sidecars, and remove those that `cluster.yml` no longer has."""
+    """Start, reload and restart sidecars, and remove those that `cluster.yml` no longer has."""
     yield from remove_sidecars(blueprint, state, blueprint.sidecars)
     had = dict(state.sidecars)
     for one in blueprint.sidecars:
@@ -59,7 +59,11 @@ def sidecar_services(blueprint: Blueprint, state: HostState) -> Iterator[tuple[s
         if replaces or not is_running(one, state, blueprint.manager):
             yield f"start {one.service}", StartInstances((one,))
         elif _outdated(one, blueprint, state):
-            yield f"restart {one.service}", RestartInstances((one,))
+            restart_key = dict(state.started).get(one.name, "").partition(":")[2]
+            if one.reloads is not None and one.reloads.restart_key == restart_key:
+                yield f"reload {one.service}", RestartInstances((one,), reload=True)
+            else:
+                yield f"restart {one.service}", RestartInstances((one,))
 
 
 def interrupted_proxies(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]:
@@ -68,12 +72,11 @@ def interrupted_proxies(blueprint: Blueprint, state: HostState) -> Iterator[Haza
     kept = {one.service for one in blueprint.sidecars}
     interruptions = [("stop", service) for _, service in state.sidecars if service not in kept]
     for _, action in sidecar_services(blueprint, state):
-        if isinstance(action, RestartInstances):
+        if isinstance(action, RestartInstances) and not action.reload:
             interruptions += [("restart", one.service) for one in action.instances]
     for verb, service in interruptions:
         if name in service:
-            harm = "clients of this proxy lose their connections, and can't connect for 6 seconds"
-            message = f"it would {verb} {service}: {harm}"
+            message = f"it would {verb} {service}: clients of this proxy lose their connections"
             yield Hazard(HazardKind.DISCONNECTS_CLIENTS, blueprint.host, message)
 
 
@@ -110,4 +113,7 @@ def _outdated(one: Instance, blueprint: Blueprint, state: HostState) -> bool:
     if process is not None and process.binary.endswith(" (deleted)"):
         return True
     content = next(file.content for file in blueprint.files if file.path == one.config)
-    return dict(state.started).get(one.name) != sha256_of(content)
+    script = dict(state.started).get(one.name, "").partition(":")[0]
+    if script and one.reloads is not None and script == one.reloads.earlier_script:
+        return False
+    return script != sha256_of(content)

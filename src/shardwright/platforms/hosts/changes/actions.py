@@ -70,9 +70,10 @@ class StartInstances:
 
 @dataclass(frozen=True, slots=True)
 class RestartInstances:
-    """Restart running servers. Only the plan of the cluster asks for this."""
+    """Restart running servers. Only the plan of the cluster asks for this. With `reload`, a sidecar keeps running."""
 
     instances: tuple[Instance, ...]
+    reload: bool = False
 
 
 @dataclass(frozen=True, slots=True)

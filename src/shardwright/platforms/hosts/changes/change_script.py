@@ -252,6 +252,9 @@ class _Writer:
             case TakeOver(instance, facts):
                 variables, words = takeover.call(self.blueprint, instance, facts)
                 return f"{variables}\n{self._call('step', number, *words)}"
+            case RestartInstances(instances, reload=True):
+                user = self.blueprint.user.name if self.blueprint.user else ""
+                return self._call("try", number, "reload_sidecar", user, instances[0].config)
             case RestartInstances(instances):
                 how = self._how(instances)
                 return "\n".join(self._call(how, number, *w) for w in restart_calls(self.blueprint, instances))

@@ -38,7 +38,8 @@ write_note() { # <path> <line>...
 }
 
 drop_sidecar() { # <its files, without the extension> <its run directory> [its log]
-  drop_files "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 "$2"/haproxy.cfg "$2"/named.sock ${3+"$3" "$3".*}
+  drop_files "$1.conf" "$1.sidecar" "$2"/server.pid "$2"/config.sha256 ${3+"$3" "$3".*} \
+    "$2"/haproxy.cfg "$2"/named.sock "$2"/worker.pid "$2"/events "$2"/proxy.pem "$2"/ca.crt
   rmdir -- "$2" 2>/dev/null || return 0
 }
 

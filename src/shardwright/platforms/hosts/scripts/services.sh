@@ -167,6 +167,12 @@ checked() { # <user, or nothing> <start script of a sidecar> <call>...: check be
   "$@"
 }
 
+reload_sidecar() { # <user, or nothing> <its start script>
+  said=$(if [ "$1" ]; then as_account "$1" /bin/sh "$2" reload; else /bin/sh "$2" reload; fi 2>&1) ||
+    refuse sidecar-refused "$2 was not reloaded: $(printf %s "$said" | tail -n 3 | tr '\n' ' ')" \
+      "look at its log and at its settings in cluster.yml; or stop its service, and deploy again"
+}
+
 ask_guard() { # <guard> <port>...: check before the stop that it can start again
   guard=$1
   shift

@@ -260,6 +260,9 @@ def _ports(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardwr
                 taken.setdefault(holders[0], []).append(port)
         for pid, ports in taken.items():
             process = state.process(pid)
+            # A proxy listens in a worker, which has the same directory as its main process.
+            if instance.reloads and process and (main := state.process(ours)) and process.directory == main.directory:
+                continue
             if process is not None and marked_host(process.mark, blueprint.cluster, instance.endpoint.port):
                 yield data_elsewhere(who, instance, process.directory)
             elif process is not None and pid in homeless:

@@ -1,0 +1,66 @@
+# shellcheck shell=sh disable=SC2154
+# Starts haproxy. With the argument `check`, it only checks the configuration. With `reload`, haproxy starts a new worker for
+# new clients, and the earlier workers keep theirs.
+run=$(pwd -P)
+
+is_ours() { [ "$(readlink "/proc/$1/cwd")" = "$run" ]; } # PID
+
+note_script() { # a deploy reads this note, to see whether the proxy needs a reload or a restart
+    sum=$(sha256sum "$0") && printf '%s:%s\n' "${sum%% *}" "$restart_key" >config.sha256
+}
+
+# Earlier workers check no servers, so their clients could stay with a former primary. This reads what the newest worker logs,
+# and ends the others when it leaves their primary.
+watch_workers() {
+    cd / || return
+    newest='' earlier='' primary=''
+    while read -r line; do
+        case $line in *']: Server clients/'*) ;; *) continue ;; esac
+        worker=${line%%]:*} server=${line#*Server clients/}
+        worker=${worker##*\[} server=${server%% *}
+        if [ "$worker" != "$newest" ]; then
+            case "$earlier " in *" $worker "*) continue ;; esac
+            earlier="$earlier $newest" newest=$worker
+            echo "$worker" >"$run/worker.pid"
+        fi
+        case $line in
+        *' is UP'*)
+            [ "$server" = "${primary:-$server}" ] || end_earlier_workers
+            primary=$server
+            ;;
+        *' is DOWN'*'code: 503'*) end_earlier_workers ;;
+        esac
+    done
+}
+
+end_earlier_workers() {
+    for pid in $earlier; do
+        if is_ours "$pid"; then kill "$pid"; fi
+    done
+    earlier=
+}
+
+reload() {
+    read -r master <server.pid && is_ours "$master" && rm -f worker.pid && kill -s USR2 "$master" || return 1
+    end=$(($(date +%s) + 30))
+    until [ -s worker.pid ]; do
+        if [ "$(date +%s)" -gt "$end" ]; then
+            echo "haproxy has started no new worker within 30 s"
+            return 1
+        fi
+        sleep 0.1 2>/dev/null || sleep 1
+    done
+    note_script
+}
+
+"$program" -c -f haproxy.cfg >/dev/null || exit 1
+case ${1-} in
+check) ;;
+reload) reload ;;
+*)
+    rm -f events worker.pid
+    mkfifo events && note_script && echo "$$" >server.pid || exit 1
+    watch_workers <events &
+    exec "$program" -W -db -f haproxy.cfg >events
+    ;;
+esac
