@@ -13,7 +13,7 @@ import pytest
 import redis
 from tests.kit.environments import CANARY, PYINFRA, ROOT, Result, client
 from tests.kit.hints import advised
-from tests.kit.local_cluster import claimed
+from tests.kit.local_cluster import STANDALONE, claimed
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
@@ -301,6 +301,28 @@ def test_a_dry_run_only_warns_of_a_backup_that_an_earlier_operation_may_fetch(ba
     bare.write(bare.spec().replace("security: {password: {env: SHARDWRIGHT_PASSWORD}}", ""))
     refused = asking(bare, "later.py", *words)
     assert (error_codes(refused), refused.code != 0) == (["restore-needs-password"], True), refused
+
+
+@pytest.mark.long
+def test_one_of_two_deployments_is_rebuilt_without_a_backup(bare):
+    ports = {"store": bare.ports[0], "cache": bare.ports[1]}
+    for name, port in ports.items():
+        (bare.directory / f"{name}.yml").write_text(STANDALONE.format(name=f"{name}-{port}", port=port))
+    script = write(bare, "two.py", 'cluster("store.yml")\ncluster("cache.yml")\n')
+    assert pyinfra(bare, script, inventory=OWN).code == 0
+    for port in ports.values():
+        client("127.0.0.1", port).set("key", "value")
+    assert pyinfra(bare, script, inventory=OWN).code == 0  # it notes that they have keys
+    assert bare.shardwright("backup", "store.yml", "--to", "saved").code == 0
+    bare.end()
+    shutil.rmtree(bare.base)
+
+    refused = pyinfra(bare, script, "--data", "from_backup=saved", inventory=OWN)
+    assert (refused.code, "from_backup=False" in refused.err) == (4, True), refused
+    write(bare, script, 'cluster("store.yml")\ncluster("cache.yml", from_backup=False)\n')
+    rebuilt = pyinfra(bare, script, "--data", "from_backup=saved", inventory=OWN)
+    assert rebuilt.code == 0, rebuilt
+    assert [client("127.0.0.1", port).get("key") for port in ports.values()] == ["value", None]
 
 
 @pytest.mark.long

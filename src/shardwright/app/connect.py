@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Protocol, runtime_checkable
+from typing import Literal, NotRequired, Protocol, TypedDict, runtime_checkable
 from urllib.parse import quote
 
 from shardwright.app.environment import Environment
+from shardwright.engines import Role
 from shardwright.errors import PlanError
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.endpoint import Endpoint, host_port
@@ -16,8 +17,39 @@ from shardwright.model.process import beside
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.spec.expose_model import OuterAddress
-from shardwright.spec.model import KubernetesSpec, UserSpec
+from shardwright.spec.file_access import may_exist
+from shardwright.spec.model import ClusterSpec, KubernetesSpec, UserSpec
 from shardwright.spec.tls_model import CLIENT, AuthClients
+
+ClientKind = Literal["cluster", "sentinel", "plain"]
+
+
+class EndpointFields(TypedDict):
+    """A `ClientEndpoint` as users get it."""
+
+    server: str
+    host: str
+    port: int
+    tls: bool
+    url: str
+
+
+class Connection(TypedDict):
+    """All that a client needs. docs/clients.md explains the fields."""
+
+    mode: str
+    client: ClientKind
+    client_urls: list[str]
+    primary_name: str | None
+    servers: list[EndpointFields]
+    proxies: list[EndpointFields]
+    outside: list[EndpointFields]
+    user: str
+    password: NotRequired[str]
+    password_needed: bool
+    tls: bool
+    ca: NotRequired[str]
+    certificate: NotRequired[str]
 
 
 @runtime_checkable
@@ -45,23 +77,101 @@ class ClientEndpoint:
         place = host_port(self.endpoint.host, self.port)
         return f"{scheme}://{name}{word}{'@' if name or word else ''}{place}"
 
+    def fields(self, user: str, password: Secret | None) -> EndpointFields:
+        """Return it as plain data, with the URL for this login."""
+        url = self.url(user, password)
+        return EndpointFields(
+            server=str(self.seat), host=self.endpoint.host, port=self.port, tls=self.encrypted, url=url
+        )
+
     @property
     def port(self) -> int:
         """The port that clients connect to."""
         return self.endpoint.peer_port if self.encrypted else self.endpoint.port
 
 
-def client_of(environment: Environment, name: str) -> UserSpec:
-    """Return the user that clients are to log in as.
+def observed_connection(environment: Environment, user: UserSpec, *, reveal: bool) -> Connection:
+    """Return what `user` needs, with the addresses that the platform has found. `reveal` adds the password.
+
+    Raises:
+        ShardwrightError: the platform does not know an address, or the certificates can't be read.
+    """
+    certificates = environment.certificates
+    ca = certificates.ca_file if certificates is not None else ""
+    return _connection(environment, client_endpoints(environment), ca, user, reveal=reveal)
+
+
+def declared_connection(environment: Environment, user: UserSpec, *, reveal: bool) -> Connection:
+    """Like `observed_connection`, but from the spec alone. So it works before the first deploy, and makes no CA."""
+    return _connection(
+        environment, _declared_endpoints(environment), _declared_ca(environment.spec), user, reveal=reveal
+    )
+
+
+def _connection(
+    environment: Environment, servers: tuple[ClientEndpoint, ...], ca: str, user: UserSpec, *, reveal: bool
+) -> Connection:
+    spec, tls = environment.spec, environment.spec.tls
+    password = user.password if reveal else None
+    proxies, outside = proxy_endpoints(environment), outside_endpoints(environment)
+    kind = _client_kind(spec)
+    entries = servers
+    if kind == "plain" and proxies:
+        entries = proxies
+    elif kind == "cluster" and outside:  # the servers redirect all clients to these addresses
+        entries = outside
+    connection = Connection(
+        mode=spec.mode.value,
+        client=kind,
+        client_urls=[entry.url(user.name, password) for entry in entries if entry.encrypted or tls is None],
+        primary_name=spec.sentinel.primary_name if spec.sentinel is not None else None,
+        servers=[server.fields(user.name, password) for server in servers],
+        proxies=[proxy.fields(user.name, password) for proxy in proxies],
+        outside=[place.fields(user.name, password) for place in outside],
+        user=user.name,
+        password_needed=user.password is not None or bool(user.hashes),
+        tls=tls is not None,
+    )
+    if password is not None:
+        connection["password"] = password.reveal()
+    if tls is not None and ca:
+        connection["ca"] = os.path.relpath(ca)
+        if tls.auth_clients is AuthClients.YES and not tls.ca and not tls.secret:
+            connection["certificate"] = os.path.relpath(f"{os.path.dirname(ca)}/{CLIENT}.pem")
+    return connection
+
+
+def _client_kind(spec: ClusterSpec) -> ClientKind:
+    """The simplest kind of client that works wherever the servers can be reached. A proxy on loopback does not."""
+    if spec.mode.sharded:
+        return "cluster"
+    if spec.sentinel is None:
+        return "plain"
+    if spec.haproxy is not None and all(spec.haproxy.address(host.address) == host.address for host in spec.hosts):
+        return "plain"
+    return "sentinel"
+
+
+def usual_user(spec: ClusterSpec) -> UserSpec:
+    """Return `default`; or, if that is off, the only user with the role `app`."""
+    apps = [user for user in spec.security.others if user.role is Role.APP]
+    if not spec.security.default.enabled and len(apps) == 1:
+        return apps[0]
+    return spec.security.default
+
+
+def client_of(environment: Environment, name: str | None, option: str = "--user") -> UserSpec:
+    """Return the user that clients are to log in as; without `name`, the usual one. `option` is for the hint.
 
     Raises:
         PlanError: ``user-unknown``: no user has this name, or the user is off.
     """
     security = environment.spec.security
+    name = usual_user(environment.spec).name if name is None else name
     users = {user.name: user for user in (security.default, *security.others) if user.enabled}
     if name not in users:
         found = f"{name!r} is not a user of {environment.spec.name} that may log in"
-        raise PlanError("user-unknown", found, hint=f"--user takes one of {', '.join(users)}")
+        raise PlanError("user-unknown", found, hint=f"{option} takes one of {', '.join(users)}")
     return users[name]
 
 
@@ -73,13 +183,16 @@ def client_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
     Raises:
         ObservationError: the platform does not know an address.
     """
-    tls = environment.spec.tls
-    kinds = (False,) if tls is None else (True, False) if tls.plain else (True,)
-    return tuple(
-        ClientEndpoint(seat, _named(environment, seat), encrypted)
-        for encrypted in kinds
-        for seat in environment.mode.client_seats
-    )
+    return _on_each_port(environment.spec, {seat: _named(environment, seat) for seat in environment.mode.client_seats})
+
+
+def _on_each_port(spec: ClusterSpec, places: Mapping[Seat, Endpoint]) -> tuple[ClientEndpoint, ...]:
+    endpoints = []
+    if spec.tls is not None:
+        endpoints += [ClientEndpoint(seat, at, encrypted=True) for seat, at in places.items()]
+    if spec.tls is None or spec.tls.plain:
+        endpoints += [ClientEndpoint(seat, at) for seat, at in places.items()]
+    return tuple(endpoints)
 
 
 def proxy_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
@@ -93,12 +206,12 @@ def proxy_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
         return ()
     if spec.kubernetes is not None:
         service = Endpoint(_service_name(spec.name, spec.kubernetes), spec.kubernetes.port, 0, by_name=True)
-        return (ClientEndpoint(replace(seats[0], name=spec.name), service),)
+        return _on_each_port(spec, {replace(seats[0], name=spec.name): service})
     proxies = []
     for seat in seats:
         server = environment.addresses.endpoint(seat)
         proxy = Endpoint(spec.haproxy.address(server.host), server.port + spec.haproxy.port_offset, 0)
-        proxies.append(ClientEndpoint(beside(seat, "haproxy"), proxy))
+        proxies.append(ClientEndpoint(beside(seat, "haproxy"), proxy, spec.tls is not None))
     return tuple(proxies)
 
 
@@ -117,16 +230,23 @@ def client_addresses(environment: Environment) -> tuple[tuple[str, int], ...]:
 
     If servers accept clients with and without TLS, these are the ports with TLS. Pods are reached by their Service.
     """
-    spec = environment.spec
+    encrypted = environment.spec.tls is not None
+    return tuple((at.endpoint.host, at.port) for at in _declared_endpoints(environment) if at.encrypted == encrypted)
+
+
+def _declared_endpoints(environment: Environment) -> tuple[ClientEndpoint, ...]:
+    spec, places = environment.spec, {}
     if spec.kubernetes is None:
         names = {host.name: host.hostname for host in spec.hosts if spec.allows_dns_certificates}
-        endpoints = ((seat, environment.addresses.endpoint(seat)) for seat in environment.mode.client_seats)
-        return tuple(
-            (names.get(seat.host) or at.host, at.port if spec.tls is None else at.peer_port) for seat, at in endpoints
-        )
-    processes = next(iter(environment.mode.processes.values()))
-    distance = next((process.ports["client"] for process in processes if process.name == "sentinel"), 0)
-    return ((_service_name(spec.name, spec.kubernetes), spec.kubernetes.port + distance),)
+        for seat in environment.mode.client_seats:
+            at = environment.addresses.endpoint(seat)
+            places[seat] = replace(at, host=names.get(seat.host) or at.host)
+    else:
+        processes = next(iter(environment.mode.processes.values()))
+        distance = next((process.ports["client"] for process in processes if process.name == "sentinel"), 0)
+        service = _service_name(spec.name, spec.kubernetes)
+        places[Seat(spec.name, "")] = Endpoint(service, spec.kubernetes.port + distance, 0, by_name=True)
+    return _on_each_port(spec, places)
 
 
 def _service_name(name: str, kubernetes: KubernetesSpec) -> str:
@@ -145,18 +265,13 @@ def _named(environment: Environment, seat: Seat) -> Endpoint:
     return replace(at, host=certificates.name(seat, at.host)) if certificates is not None else at
 
 
-def tls_files(environment: Environment) -> dict[str, str]:
-    """Return the files that clients need for TLS; empty without TLS.
-
-    ``ca`` has the CAs to trust. ``certificate`` has a client certificate and its key. It is only there if servers
-    require one and shardwright has made it.
-
-    Raises:
-        SpecError: the certificates can't be read, or would not work.
-    """
-    certificates, tls = environment.certificates, environment.spec.tls
-    if certificates is None or tls is None:
-        return {}
-    made = tls.auth_clients is AuthClients.YES and not tls.ca and not tls.secret
-    own = {"certificate": f"{os.path.dirname(certificates.ca_file)}/{CLIENT}.pem"} if made else {}
-    return {name: os.path.relpath(path) for name, path in {"ca": certificates.ca_file, **own}.items()}
+def _declared_ca(spec: ClusterSpec) -> str:
+    """The file that has the CAs to trust after a deploy; empty without TLS."""
+    tls = spec.tls
+    if tls is None:
+        return ""
+    if tls.ca:
+        return tls.ca
+    if tls.secret:
+        return f"{tls.own}/secret.crt"
+    return f"{tls.own}/both.crt" if may_exist(f"{tls.own}/previous.crt") else f"{tls.own}/ca.crt"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TextIO
 
-from shardwright.app.connect import client_urls
+from shardwright.app.connect import client_urls, proxy_endpoints
 from shardwright.app.environment import Environment
 from shardwright.app.run import Outcome
 from shardwright.errors import ShardwrightError
@@ -43,6 +43,8 @@ def _how_to_connect(environment: Environment) -> str:
     text = f"connect: {' '.join(urls[:SHOWN_URLS])}"
     if sentinel is not None:
         text += f" (Sentinels; the primary's name is {sentinel.primary_name})"
+    if proxies := proxy_endpoints(environment):
+        text += f"; haproxy: {' '.join(proxy.url() for proxy in proxies[:SHOWN_URLS])}"
     if len(urls) > SHOWN_URLS:
         text += environment.worded(f"; all {len(urls)}: shardwright connect {ENVIRONMENT}")
     return text

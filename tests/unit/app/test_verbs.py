@@ -67,7 +67,7 @@ def test_each_function_of_pyinfra_has_the_options_of_its_row():
             "bool": ("bool |",),
             "int": ("int |",),
             "str": ("str | None", "Literal["),
-            "path": ("PathLike | None",),
+            "path": ("PathLike | None", "PathLike | Literal[False] | None"),
             "list": ("Consents", "str | Sequence[str] |"),
             "raw": ("PathLike | Sequence[PathLike] |",),
         }

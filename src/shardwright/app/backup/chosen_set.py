@@ -83,6 +83,8 @@ def _only_candidate(store: Store, place: Place, owner: Owner, request: Request) 
     if not found:
         text = f"{place} holds no complete backup of {owner.cluster}"
         hint = f"see what is there: shardwright backup list {_with_sets(place)}"
+        if request.command is Command.DEPLOY:
+            hint += "  In a script with several deployments, cluster(..., from_backup=False) lets one start empty"
         raise PlanError("backup-incomplete", text, hint=hint)
     if request.command is Command.BACKUP_DRILL:
         # A drill harms nothing, and nobody is there to answer. It tests the set that `verify` reports.

@@ -22,9 +22,7 @@ from shardwright.frontends.cli.command_run import (
 from shardwright.report.output import echo, echo_data, echo_json
 
 if TYPE_CHECKING:
-    from shardwright.app.connect import ClientEndpoint
     from shardwright.app.session import Session
-    from shardwright.model.secret import Secret
 
 
 @contextmanager
@@ -64,66 +62,43 @@ def status(environment: str, as_json: bool) -> None:
 
 @click.command()
 @environment_argument
-@click.option("--user", "name", default="default", metavar="NAME", help="Print the URLs for this user.")
+@click.option("--user", "name", metavar="NAME", help="Print the URLs for this user.")
 @click.option("--password", "reveal", is_flag=True, help="Include the password, in clear text.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @exits_with_code
-def connect(environment: str, name: str, reveal: bool, as_json: bool) -> None:
+def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> None:
     """Print what clients need: the URL of each node of a cluster, or of each Sentinel and the primary's name."""
-    from shardwright.app.connect import client_endpoints, client_of, outside_endpoints, proxy_endpoints, tls_files
+    from shardwright.app.connect import client_of, observed_connection
 
     with _session(environment, passwords=reveal) as session:
         spec, user = session.environment.spec, client_of(session.environment, name)
-        servers, proxies = client_endpoints(session.environment), proxy_endpoints(session.environment)
-        outside, files = outside_endpoints(session.environment), tls_files(session.environment)
-    password = user.password if reveal else None
-    needs_password = user.password is not None or bool(user.hashes)
+        connection = observed_connection(session.environment, user, reveal=reveal)
     if as_json:
-        document = {
-            "mode": spec.mode.value,
-            "primary_name": spec.sentinel.primary_name if spec.sentinel is not None else None,
-            "servers": [_endpoint_json(server, name, password) for server in servers],
-            "proxies": [_endpoint_json(proxy, name, password) for proxy in proxies],
-            "outside": [_endpoint_json(place, name, password) for place in outside],
-            "user": name,
-            **({"password": password.reveal()} if password is not None else {}),
-            "password_needed": needs_password,
-            "tls": spec.tls is not None,
-            **files,
-        }
-        echo_data(json.dumps(document, indent=2))
+        echo_data(json.dumps(connection, indent=2))
         return
+    servers, proxies, outside = connection["servers"], connection["proxies"], connection["outside"]
+    needs_password = connection["password_needed"]
     for server in outside if outside and spec.mode.sharded else servers:  # they redirect all clients outside
-        echo_data(server.url(name, password))
+        echo_data(server["url"])
     if spec.sentinel is not None:
         echo(f"these are Sentinels: clients ask them for the primary {spec.sentinel.primary_name}", err=True)
         needs = [*(["the login"] if needs_password else []), *(["TLS"] if spec.tls is not None else [])]
         if needs:
             echo(f"clients need {' and '.join(needs)} twice: for the Sentinels, and for the servers", err=True)
     if proxies:
-        urls = " ".join(proxy.url(name, password) for proxy in proxies)
+        urls = " ".join(proxy["url"] for proxy in proxies)
         echo_data(f"clients without Sentinel support connect to haproxy: {urls}", err=True)
     if outside and not spec.mode.sharded:
-        urls = " ".join(place.url(name, password) for place in outside)
+        urls = " ".join(place["url"] for place in outside)
         echo_data(f"clients outside Kubernetes connect to {'haproxy' if proxies else 'the server'}: {urls}", err=True)
     if needs_password and user.password is None:
-        echo(f"clients need the password of {name}; the spec has only its hash", err=True)
+        echo(f"clients need the password of {user.name}; the spec has only its hash", err=True)
     elif needs_password and not reveal:
         echo("clients need the password of the spec; --password prints it", err=True)
-    if "ca" in files:
-        echo(f"clients must trust the CA in {files['ca']}", err=True)
-    if "certificate" in files:
-        echo(f"clients must show a certificate of that CA, such as {files['certificate']}", err=True)
-
-
-def _endpoint_json(place: ClientEndpoint, user: str, password: Secret | None) -> dict[str, object]:
-    return {
-        "server": str(place.seat),
-        "host": place.endpoint.host,
-        "port": place.port,
-        "tls": place.encrypted,
-        "url": place.url(user, password),
-    }
+    if "ca" in connection:
+        echo(f"clients must trust the CA in {connection['ca']}", err=True)
+    if "certificate" in connection:
+        echo(f"clients must show a certificate of that CA, such as {connection['certificate']}", err=True)
 
 
 @click.command()

@@ -21,7 +21,16 @@ from pyinfra.api import Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_host, ctx_state
 
-from shardwright.app.connect import client_addresses, client_urls
+from shardwright.app.connect import (
+    ClientKind,
+    Connection,
+    EndpointFields,
+    client_addresses,
+    client_of,
+    client_urls,
+    declared_connection,
+    usual_user,
+)
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.options import without_unset
@@ -71,6 +80,73 @@ class Result:
         sentinel = self._call.environment.spec.sentinel
         return sentinel.primary_name if sentinel is not None else None
 
+    @property
+    def mode(self) -> str:
+        """``cluster``, ``sentinel`` or ``standalone``."""
+        return self._connection["mode"]
+
+    @property
+    def client(self) -> ClientKind:
+        """The kind of client that `client_urls` are for: ``cluster``, ``sentinel`` or ``plain``."""
+        return self._connection["client"]
+
+    @property
+    def servers(self) -> list[EndpointFields]:
+        """All nodes, or all Sentinels."""
+        return self._connection["servers"]
+
+    @property
+    def proxies(self) -> list[EndpointFields]:
+        """Where haproxy listens; empty without it."""
+        return self._connection["proxies"]
+
+    @property
+    def tls(self) -> bool:
+        """Whether the servers use TLS."""
+        return self._connection["tls"]
+
+    @property
+    def ca(self) -> str | None:
+        """The local file with the CA that clients must trust; None without TLS."""
+        return self._connection.get("ca")
+
+    @property
+    def certificate(self) -> str | None:
+        """A local file with a client certificate and its key, if servers require one and shardwright makes it."""
+        return self._connection.get("certificate")
+
+    @property
+    def client_urls(self) -> list[str]:
+        """The URLs for an application, without a password: those of haproxy if it has any, or else as `urls`."""
+        return self.connect()["client_urls"]
+
+    @property
+    def user(self) -> str:
+        """The user of `client_urls`."""
+        return self.connect()["user"]
+
+    @property
+    def password_needed(self) -> bool:
+        """Whether `user` has a password."""
+        return self.connect()["password_needed"]
+
+    @property
+    def _connection(self) -> Connection:
+        environment = self._call.environment
+        return declared_connection(environment, usual_user(environment.spec), reveal=False)
+
+    def connect(self, user: str | None = None, *, password: bool = False) -> Connection:
+        """The fields of ``shardwright connect --json``. With `password`, they have the password in clear text."""
+        environment = self._call.environment
+        try:
+            with unchanged():
+                login = client_of(environment, user, "connect(user=...)")
+        except ShardwrightError as error:
+            if self._call.line is None:
+                raise
+            self._call.line.refuse(error)
+        return declared_connection(environment, login, reveal=password)
+
     def did_change(self) -> bool:
         """Whether the run has succeeded and changed anything, on any host or in the cluster. For `_if`."""
         outcome = self._call.outcome
@@ -102,7 +178,7 @@ def cluster(
     bandwidth: str | None = None,
     deep: bool | None = None,
     apt_lock_wait: int | None = None,
-    from_backup: PathLike | None = None,
+    from_backup: PathLike | Literal[False] | None = None,
     into: Literal["new", "lost-shards"] | None = None,
     identity: PathLike | None = None,
     signers: PathLike | None = None,
@@ -110,7 +186,10 @@ def cluster(
     reports: PathLike | None = None,
     **arguments: Unpack[GlobalArguments],
 ) -> Result:
-    """Turn whatever is there into the cluster of the spec, and prove it."""
+    """Turn whatever is there into the cluster of the spec, and prove it.
+
+    With ``from_backup=False``, ``--data from_backup`` does not apply to this call.
+    """
     return _call(Command.DEPLOY, spec, locals(), arguments)
 
 
@@ -370,6 +449,8 @@ def _request(command: Command, options: Mapping[str, object], state: State, line
         line.check_order()
     check_names(unclaimed_names(state), VERBS[command].options)
     given = {**options, **data}
+    if options.get("from_backup") is False:
+        given |= {"from_backup": None, "into": None}
     given["allow"] = [*_listed(options.get("allow")), *_listed(data.get("allow"))]
     return parse_request(command, given)
 
