@@ -2,7 +2,7 @@
 # --- before a planned stop: a Sentinel replaces the primary ------------------------------------------------------------
 
 # For hosts and pods. They set `address` and `port` of the server, the name that it has `announced`, and the `sentinel` to ask
-# (host:port). They define `tell` and `between_tries`.
+# (host:port). They define `tell`, `between_tries` and `has_proxies`.
 
 has() { printf '%s\n' "$said" | grep -q "$1"; }
 
@@ -44,8 +44,7 @@ fail_over() { # logs how it went
         tell "$candidate has other data than this server: stopping without a handover"
         return 1
     done
-    to_sentinel "SENTINEL FAILOVER $primary_name COORDINATED"
-    if if has '^-ERR'; then fail_over_paused; else await_heir; fi; then
+    if fail_over_paused; then
         tell "port ${heir#* } of ${heir% *} has taken over before this server stops"
         within 30 failover_ended || tell "not all replicas follow it after 30 s: stopping anyway"
     else
@@ -54,16 +53,50 @@ fail_over() { # logs how it went
     fi
 }
 
-# Sentinels before Valkey 9 promote a replica without telling the primary. So writes wait meanwhile. A failure does not end the
-# pause: a replica may still be promoted.
+# Sentinels promote a replica without telling the primary. So writes wait meanwhile. A failure does not end the pause: a replica
+# may still be promoted.
 fail_over_paused() {
     to_server 'CLIENT PAUSE 60000 WRITE' 'INFO replication'
     reached=$(field master_repl_offset)
-    ! has '^-' && [ -n "$reached" ] && within 5 caught_up || return 1
+    ! has '^-' && [ -n "$reached" ] || return 1
+    if ! within 5 caught_up; then
+        # Valkey 9 needs only one replica for this. It is the second choice: clients get errors, on which some workers end.
+        to_server 'CLIENT UNPAUSE'
+        to_sentinel "SENTINEL FAILOVER $primary_name COORDINATED"
+        ! has '^-ERR' || said="-a replica has not caught up within 5 s"
+        await_heir
+        return
+    fi
+    change_settings
     to_sentinel "SENTINEL FAILOVER $primary_name"
-    await_heir || return 1
-    to_server MULTI "REPLICAOF $heir" 'CONFIG REWRITE' 'CLIENT KILL TYPE normal' 'CLIENT KILL TYPE pubsub' EXEC \
-        'CLIENT UNPAUSE'
+    if await_heir; then
+        [ -z "$usual_settings" ] || await_news
+        to_server MULTI "REPLICAOF $heir" 'CONFIG REWRITE' 'CLIENT KILL TYPE normal' 'CLIENT KILL TYPE pubsub' EXEC \
+            'CLIENT UNPAUSE'
+    fi
+    [ -z "$usual_settings" ] || (to_server "CONFIG SET$usual_settings")
+    [ -n "$heir" ]
+}
+
+# A ping that the new primary has not got would cost the other replicas a full copy. And when they leave, writes must keep waiting
+# instead of failing with NOREPLICAS. Sets `usual_settings`; to nothing if this user may not change them.
+change_settings() {
+    usual_settings=
+    to_server 'CONFIG GET repl-ping-replica-period min-replicas-to-write'
+    pairs=$(printf '%s\n' "$said" | awk '/^[a-z0-9][a-z0-9-]*$/ { printf " %s", $0 }')
+    [ -n "$pairs" ] || return 0
+    to_server 'CONFIG SET repl-ping-replica-period 3600 min-replicas-to-write 0'
+    has '^-' || usual_settings=$pairs
+}
+
+# Proxies and the other Sentinels learn of the new primary a moment later. Clients that they still send here must wait: as a
+# replica, this server would answer READONLY.
+await_news() {
+    sleep 0.2 2>/dev/null || sleep 1
+    has_proxies || return 0
+    sleep 1
+    talk "${heir% *}" "${heir#* }" 'INFO replication'
+    has '^min_slaves_good_slaves:0' || sleep 2 # otherwise it takes no writes until this server follows it
 }
 
 caught_up() { # all replicas, because the Sentinel may choose any

@@ -22,7 +22,7 @@ def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
     """The name of each thing, and the function that gets it."""
     for product, series in releases.RELEASES:
         yield f"{product} {series}", partial(releases.release_or_skip, product, series)
-    for library in clients.LIBRARIES if long else clients.IN_EVERY_RUN:
+    for library in (*(clients.LIBRARIES if long else clients.IN_EVERY_RUN), *clients.JOB_QUEUES):
         yield library, partial(clients.program, library)
     yield "Grafana's schema", grafana_schema
     if long:

@@ -47,8 +47,6 @@ class Capability(StrEnum):
     """Replicas know which slots their primary moves, and keep that when they take over."""
     FORGETS_VOTES = "cluster-replica-forgets-votes"
     """A manual failover starts a new election, whatever the result and time of the replica's last one."""
-    COORDINATED_FAILOVER = "sentinel-failover-coordinated"
-    """Sentinels can ask the primary to hand over to a replica, which loses no writes."""
     COUNTS_ONLY_OWN_SLOTS = "cluster-counts-only-own-slots"
     """A server reports 0 keys for each slot that it neither owns nor imports, even if it holds some."""
 
@@ -65,7 +63,6 @@ _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
         Capability.FOLLOWS_IN_SHARD: {"valkey": (8, 1)},
         Capability.REPLICATES_OPEN_SLOTS: {"valkey": (8, 0)},
         Capability.FORGETS_VOTES: {"valkey": (8, 1)},
-        Capability.COORDINATED_FAILOVER: {"valkey": (9, 0)},
         Capability.COUNTS_ONLY_OWN_SLOTS: {"redis": (8, 4)},
     }
 )

@@ -45,6 +45,8 @@ time_failover() {
     wait
 }
 
+has_proxies() { grep -qs "shardwright-$cluster-haproxy" "$config_root"/*.sidecar; }
+
 between_tries() { # writes wait for the offsets of the replicas, which report them only once a second unless they are asked
     if [ -n "$heir" ]; then nap 0.1; else (ask_offsets); fi
 }

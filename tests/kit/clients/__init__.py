@@ -31,6 +31,7 @@ from shardwright.platforms.hosts.bundle.apt import Apt, own_mirrors
 
 HERE = Path(__file__).parent
 NPM_PACKAGES = {"ioredis": "ioredis@6.2.0", "node-redis": "redis@6.4.0"}
+CELERY = "celery==5.7.0 kombu==5.7.0 redis==8.2.1"
 RUBY_SUITE = "trixie"
 """The Debian release whose gems are used: redis-client 0.22 and redis-cluster-client 0.10."""
 RUBY_PACKAGES = ("ruby-redis-client", "ruby-redis-cluster-client", "ruby-connection-pool")
@@ -58,11 +59,15 @@ def _build(directory: Path, *words: str) -> None:
     subprocess.run(words, cwd=directory, timeout=INSTALL_LIMIT, check=True)
 
 
-def _node(package: str) -> Language:
+def _node(packages: str, source: str = "client.js") -> Language:
     def install(directory: Path) -> None:
-        _download(directory, "npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", package)
+        _download(directory, "npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", *packages.split())
 
-    return Language(("node", "npm"), ("client.js",), install, lambda at: ["node", f"{at}/client.js"], package)
+    return Language(("node", "npm"), (source,), install, lambda at: ["node", f"{at}/{source}"], packages)
+
+
+def _install_celery(directory: Path) -> None:
+    _download(directory, sys.executable, "-m", "pip", "install", "--quiet", "--target", ".", *CELERY.split())
 
 
 def _install_go(directory: Path) -> None:
@@ -109,11 +114,16 @@ LIBRARIES = {
 }
 IN_EVERY_RUN = ("redis-py", "ioredis")
 """The others are tested with ``--long``."""
+JOB_QUEUES = {
+    "celery": Language((), ("jobs.py",), _install_celery, lambda at: [sys.executable, f"{at}/jobs.py"], CELERY),
+    "bullmq": _node(f"bullmq@6.9.0 {NPM_PACKAGES['ioredis']}", "jobs.js"),
+}
+"""The programs of `tests.kit.workers`."""
 
 
 def program(library: str) -> list[str]:
     """The command line of a library's program, without verb and keys. Installs it if the cache lacks it."""
-    language = LIBRARIES[library]
+    language = (LIBRARIES | JOB_QUEUES)[library]
     if missing := [tool for tool in language.tools if not shutil.which(tool)]:
         pytest.skip(f"{library} needs {', '.join(missing)}")
     sources = [HERE / name for name in language.sources]

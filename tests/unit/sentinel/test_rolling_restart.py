@@ -129,6 +129,6 @@ def test_the_price_offers_a_backlog_that_would_save_a_full_copy() -> None:
     load = ServerLoad(databases={0: 5}, dataset=1 << 30, received=20 << 20, backlog=1 << 20)
     views = {seat: replace(view, load=load) for seat, view in formed().servers.items()}
     state = but(formed(), servers=views, outdated={B: OLD})
-    (advice,) = price(plan(wanted(), state), wanted(), state).advice
+    (advice,) = price(plan(wanted(), state), state).advice
     assert advice.startswith("1 restarted replica will take a full copy: up to 20.0 MiB are written in a second")
     assert "first set repl-backlog-size to" in advice

@@ -13,12 +13,12 @@ from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_s
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
-from shardwright.server.commands import RELEASE_WRITES, RESET_STATISTICS, config_set, config_set_all
+from shardwright.server.commands import RELEASE_WRITES, RESET_STATISTICS, config_set, config_set_all, hold_writes
 from shardwright.server.logins import admit_commands
 from shardwright.spec.model import Security
 
-REPORT_OFFSET: tuple[Command, ...] = (("REPLCONF", "GETACK", "*"), ("UNSUBSCRIBE", "a", "b"))
-"""Makes a replica report its offset now. GETACK has no reply, so UNSUBSCRIBE supplies two: one for each command."""
+CLOSE_CLIENTS: tuple[Command, ...] = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
+SAVE_SETTINGS: Command = ("CONFIG", "REWRITE")
 SAVE_USERS: Command = ("SENTINEL", "FLUSHCONFIG")
 """An adopted Sentinel has no other file than the one that it writes itself."""
 PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-*"))
@@ -30,8 +30,7 @@ _DETACH: tuple[Command, ...] = (
     config_set(ANNOUNCED_IP, RELEASED),
     config_set_all((("min-replicas-to-write", "1"), ("min-replicas-max-lag", "5"), (PRIORITY, "0"))),
     *_PROMOTE,
-    ("CLIENT", "KILL", "TYPE", "normal"),
-    ("CLIENT", "KILL", "TYPE", "pubsub"),
+    *CLOSE_CLIENTS,
 )
 
 
@@ -53,7 +52,8 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
         case Replicate(node=node, primary=primary):
             at = addresses.endpoint(primary)
             own = config_set(ANNOUNCED_IP, addresses.endpoint(node).host)  # see _DETACH
-            return own, ("REPLICAOF", at.host, at.port), ("CONFIG", "REWRITE")  # it survives a restart
+            # A run that died during a failover has left the old primary paused.
+            return own, ("REPLICAOF", at.host, at.port), SAVE_SETTINGS, RELEASE_WRITES
         case ForceFullResync(primary=primary):
             # As a primary, it starts a history of its own. In the transaction, no client or Sentinel sees that role.
             at = addresses.endpoint(primary)
@@ -77,12 +77,9 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
             raise ValueError(f"a {type(step).__name__} has no fixed commands with Sentinels")
 
 
-def fail_over(name: str, *, coordinated: bool) -> Command:
-    """Tell a Sentinel to replace the primary `name`.
-
-    With `coordinated`, the primary takes part, so that no write is lost.
-    """
-    return ("SENTINEL", "FAILOVER", name, *(["COORDINATED"] if coordinated else []))
+def fail_over(name: str) -> Command:
+    """Tell a Sentinel to replace the primary `name`. The primary hears of it only later."""
+    return ("SENTINEL", "FAILOVER", name)
 
 
 def set_option(name: str, option: str, value: str | int) -> Command:
@@ -93,18 +90,22 @@ def set_option(name: str, option: str, value: str | int) -> Command:
 def step_down(successor: Seat, addresses: Addresses) -> tuple[Command, ...]:
     """Make a paused primary a replica of its successor.
 
-    This closes its client connections: they must find the new primary.
+    This closes its client connections: they must find the new primary. In the transaction, none gets an error reply.
     """
     at = addresses.endpoint(successor)
     return (
         ("MULTI",),
         ("REPLICAOF", at.host, at.port),
         ("CONFIG", "REWRITE"),
-        ("CLIENT", "KILL", "TYPE", "normal"),
-        ("CLIENT", "KILL", "TYPE", "pubsub"),
+        *CLOSE_CLIENTS,
         ("EXEC",),
         RELEASE_WRITES,
     )
+
+
+def shorten_pause(milliseconds: int) -> tuple[Command, ...]:
+    """Let a pause of writes end after this time. By itself, a new pause can only prolong it."""
+    return ("MULTI",), RELEASE_WRITES, hold_writes(milliseconds), ("EXEC",)
 
 
 def password_commands(step: Step, name: str, security: Security) -> tuple[Command, ...]:

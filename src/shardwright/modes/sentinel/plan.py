@@ -119,6 +119,11 @@ def changed_setting_hazards(topology: Topology, state: State) -> tuple[Hazard, .
     for seat, view in views.items() if not state.watches else ():
         if view.load.replicas is not None:
             views[seat] = replace(view, load=replace(view.load, replicas=len(topology.nodes) - 1))
+    # A former primary becomes a replica before it gets its settings, so it needs no replicas.
+    named = {watch.primary for watch in state.watches.values()}
+    for seat, view in views.items() if named else ():
+        if view.at not in named and seat != topology.asked_primary:
+            views[seat] = replace(view, load=replace(view.load, replicas=None))
     return setting_hazards(topology, views, lambda _: topology.name)
 
 

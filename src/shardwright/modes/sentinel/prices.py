@@ -4,25 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Replicate, Restart, Step, Until
+from shardwright.model.plan import Configure, Failover, ForceFullResync, Phase, Plan, Replicate, Restart, Step
 from shardwright.model.price import PhasePrice, Price
 from shardwright.modes.replication.rates import COPIED_BYTES, START
 from shardwright.modes.replication.resync import Resync, backlog_advice, resync
 from shardwright.modes.sentinel.state import State
-from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
-from shardwright.modes.sentinel.topology import Topology
 
 PHASE = 3.0
 """Seconds for a phase without its copies. Sentinels greet each other every 2 s."""
 PREFERENCE = 6.0
 """Seconds until Sentinels know the next primary. They read priorities every 10 s."""
-HELD_BACK = 1.0
-"""Seconds without writes during a failover by Sentinels that can't coordinate it."""
 
 
-def price(made: Plan, topology: Topology, state: State) -> Price:
+def price(made: Plan, state: State) -> Price:
     """The price of a plan. `state` is the one that the plan was made on."""
-    advice = (*backlog_advice(_resyncs(made.steps, state)), *_advice(made, topology, state))
+    advice = tuple(backlog_advice(_resyncs(made.steps, state)))
     return Price(tuple(_phase(phase, state) for phase in made.phases), advice=advice)
 
 
@@ -51,13 +47,3 @@ def _phase(phase: Phase, state: State) -> PhasePrice:
         restarts=sum(isinstance(step, Restart) for step in phase.steps),
         seconds=round(seconds, 1),
     )
-
-
-def _advice(made: Plan, topology: Topology, state: State) -> Iterator[str]:
-    """A note about the write pause of a failover, if clients will notice it."""
-    restarted = {step.node for phase in made.phases if phase.until is Until.RESTARTED for step in phase.steps}
-    if not any(isinstance(step, Failover) for step in made.steps):
-        return
-    leader = leading_sentinel(topology, state)
-    if leader not in restarted and not is_coordinated(state.sentinels[leader]):
-        yield f"a failover holds writes back for about {HELD_BACK:.0f} s; with Sentinels of Valkey 9 it would be less"

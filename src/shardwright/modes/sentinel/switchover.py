@@ -2,9 +2,6 @@
 
 Sentinels choose the replica with the lowest priority, and read priorities every 10 seconds. So the next primary first
 gets a low priority, and its normal one back at the end.
-
-Sentinels of Valkey 9 fail over without losing a write (`COORDINATED`). Older ones promote a replica without telling the
-primary. For these, `control.fail_over` pauses writes during the failover.
 """
 
 from __future__ import annotations
@@ -12,14 +9,10 @@ from __future__ import annotations
 import math
 from collections.abc import Collection
 
-from shardwright.engines import engine_of
-from shardwright.engines.product import Capability
-from shardwright.engines.version import Version
-from shardwright.errors import SpecError
 from shardwright.model.plan import Configure, Failover, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.hand_over import Candidate, successor
-from shardwright.modes.sentinel.state import SentinelView, State
+from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 
 PREFERRED = "1"
@@ -29,21 +22,13 @@ PREFER_LIMIT = 45.0
 SETTLE_LIMIT = 30.0
 
 
-def is_coordinated(view: SentinelView) -> bool:
-    """Whether this Sentinel can fail over without losing a write."""
-    try:
-        return engine_of(view.product).can(Capability.COORDINATED_FAILOVER, Version.parse(view.version))
-    except SpecError:
-        return False
-
-
-def leading_sentinel(topology: Topology, state: State) -> Seat:
-    """The Sentinel that gets the failover command: if possible, one that can coordinate it.
+def leading_sentinel(topology: Topology) -> Seat:
+    """The Sentinel that gets the failover command.
 
     It is the last one, because clients ask it last. In SENTINEL MASTERS, the leader of a failover lists the old
     primary a second longer than the others.
     """
-    return min(reversed(topology.sentinels), key=lambda seat: not is_coordinated(state.sentinels[seat]))
+    return topology.sentinels[-1]
 
 
 def next_primary(topology: Topology, state: State, primary: Seat, restarted: Collection[Seat] = ()) -> Seat:
@@ -65,7 +50,7 @@ def next_primary(topology: Topology, state: State, primary: Seat, restarted: Col
 
 def is_preferred(seat: Seat, topology: Topology, state: State) -> bool:
     """Whether the Sentinel that gets the failover command knows this server as the one with the lowest priority."""
-    watch = state.sentinels[leading_sentinel(topology, state)].watch
+    watch = state.sentinels[leading_sentinel(topology)].watch
     if watch is None or state.servers[seat].at not in watch.replicas:
         return False
     at = state.servers[seat].at

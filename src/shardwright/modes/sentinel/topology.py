@@ -70,6 +70,7 @@ class Topology:
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
         marked_sentinels: whether the inventory says which hosts get a Sentinel.
         proxies: the proxies that listen at the address of their server, so that a run can connect to them.
+        proxied: whether there are proxies at all.
         serverless: the seats that have only a Sentinel, including those that leave.
         defaults: see `sized_defaults`.
         bundled: whether the engine is the one that comes with shardwright.
@@ -90,6 +91,7 @@ class Topology:
     inventory_addresses: frozenset[tuple[str, int]] | None = None
     marked_sentinels: bool = False
     proxies: tuple[Seat, ...] = ()
+    proxied: bool = False
     modules: tuple[Module, ...] = ()
     serverless: tuple[Seat, ...] = ()
     bundled: bool = False
@@ -161,6 +163,7 @@ def place(spec: ClusterSpec, seats: Sequence[Seat]) -> Topology:
         inventory_addresses=inventory_addresses(spec),
         marked_sentinels=bool(marked),
         proxies=_reachable_proxies(spec, seats),
+        proxied=spec.haproxy is not None,
         serverless=serverless,
     )
 

@@ -1,9 +1,11 @@
 """`send_failover`: a planned failover that loses no acknowledged write.
 
-Some Sentinels can't coordinate a failover: they promote a replica, and tell the old primary later. For these,
-`send_failover` pauses the writes of clients until the replica has all earlier writes and is the primary, and the other
-Sentinels know that. Then it makes the old primary a replica and closes its client connections. If this run dies
-meanwhile, writes continue after at most `HELD` seconds.
+Sentinels promote a replica, and tell the old primary later. So `send_failover` pauses the writes of clients until the
+replica has all earlier writes and is the primary, and the other Sentinels and the proxies know that. Then it makes the
+old primary a replica and closes its client connections.
+
+Valkey's ``COORDINATED`` failover is not used. It demotes the primary while clients are connected, so they get
+``UNBLOCKED`` and ``READONLY``. Workers such as Celery's end on these errors, but survive a closed connection.
 """
 
 from __future__ import annotations
@@ -15,12 +17,12 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import REPORT_OFFSET, fail_over, step_down
+from shardwright.modes.sentinel.commands import SAVE_SETTINGS, fail_over, shorten_pause, step_down
 from shardwright.modes.sentinel.parsing import parse_known
 from shardwright.modes.sentinel.state import Address, State
-from shardwright.modes.sentinel.switchover import is_coordinated, leading_sentinel
+from shardwright.modes.sentinel.switchover import leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.commands import RELEASE_WRITES, hold_writes
+from shardwright.server.commands import RELEASE_WRITES, config_set, hold_writes
 from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
 from shardwright.waiting import Wait
 
@@ -28,6 +30,8 @@ TIMEOUT = 2.0
 """Time limit in seconds for one answer."""
 HELD = 4 * TIMEOUT
 """Length of one write pause in seconds. It lasts until the next renewal, even if three requests are slow."""
+FENCED = 600
+"""Length of the pause once a replica may be promoted. If this run dies then, the old primary must accept no write."""
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
 MOMENT = 600
@@ -36,22 +40,28 @@ MOMENT_LIMIT = 12.0
 """Seconds to wait for that moment. It comes every 10 s."""
 NEWS_LIMIT = 2.0
 """Seconds to wait until the other Sentinels name the new primary. A client that asks earlier comes back to the old one."""
+PROXY_CHECKS = 3.0
+"""Seconds in which a proxy notices the new primary. This run can't ask those in pods or on loopback."""
+PROXY_LIMIT = 6.0
+"""Seconds to wait for a proxy that still leads to the old primary."""
+WHILE_PAUSED = {"repl-ping-replica-period": "3600", "min-replicas-to-write": "0"}
+"""Settings of the old primary. A ping that the new one has not got would cost all others a full copy. And when its
+replicas leave, writes must keep waiting instead of failing with ``NOREPLICAS``."""
 REPLICATION: Command = ("INFO", "replication")
 
 
 def send_failover(step: Failover, topology: Topology, state: State, context: RunContext) -> str:
     """Make the Sentinels replace the primary with `step.node`. Returns why it failed; empty if it worked.
 
-    Returns when the new primary accepts writes. If the Sentinels coordinate the failover, it may return earlier.
+    Returns when the new primary accepts writes.
     """
-    sentinel = leading_sentinel(topology, state)
+    sentinel = leading_sentinel(topology)
     _await_moment(sentinel, state.servers[step.node].at, topology, context)
-    if is_coordinated(state.sentinels[sentinel]):
-        return _coordinated(sentinel, step.node, topology, context)
     others = [seat for seat in topology.sentinels if seat != sentinel]
     named = _named_primaries(others, topology, context)
+    usual_settings = _usual_settings(step.primary, context)
     started = context.clock.now()
-    begun = False
+    begun = promoted = False
     try:
         paused = _pause(step.primary, context)
         if refused := paused.detail if isinstance(paused, Silence) else _failure(paused):
@@ -61,32 +71,68 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
             lambda: _offset(step.node, "slave_repl_offset", context) >= wanted, CATCH_UP, step, context
         ):
             return f"{step.node} did not catch up with {step.primary} within {CATCH_UP:.0f} s"
+        settings = [config_set(name, WHILE_PAUSED[name]) for name in usual_settings]
+        context.transport.ask({step.primary: (hold_writes(FENCED * 1000), *settings)}, timeout=TIMEOUT)
         begun = True
-        if refused := _failure(_ask(sentinel, fail_over(topology.primary_name, coordinated=False), context)):
+        if refused := _failure(_ask(sentinel, fail_over(topology.primary_name), context)):
             begun = False
             return refused
         limit = int(dict(topology.options)["failover-timeout"]) / 1000 + TIMEOUT
         if not _await(lambda: _role(step.node, context) == "master", limit, step, context):
             return f"{step.node} did not become the primary within {limit:.0f} s"
+        promoted = True
         _await(lambda: named.isdisjoint(_named_primaries(others, topology, context)), NEWS_LIMIT, step, context)
-        context.transport.ask({step.primary: step_down(step.node, context.transport)}, timeout=TIMEOUT)
+        if topology.proxied:
+            _await_proxies(step, topology, state, context)
         detail = f"writes waited for {context.clock.now() - started:.1f} s"
         context.progress(ProgressEvent(Moment.WAITING, "fail over", detail))
         return ""
     finally:
-        if not begun:
-            _ask(step.primary, RELEASE_WRITES, context)
+        restore = [config_set(name, value) for name, value in usual_settings.items()]
+        # After an interruption, the Sentinel goes on.
+        if promoted or (begun and _await(lambda: _role(step.node, context) == "master", TIMEOUT, step, context)):
+            ending = [*step_down(step.node, context.transport), *restore, SAVE_SETTINGS]
+        elif begun:
+            ending = [*restore, *shorten_pause(round(HELD * 1000))]
+        else:
+            ending = [*restore, RELEASE_WRITES]
+        _insist(step.primary, ending, context)
 
 
-def _coordinated(sentinel: Seat, heir: Seat, topology: Topology, context: RunContext) -> str:
-    """The primary pauses writes until `heir` has caught up. By default, it reports its offset only once a second."""
-    if refused := _failure(_ask(sentinel, fail_over(topology.primary_name, coordinated=True), context)):
-        return refused
-    for _ in Wait(context.clock, CATCH_UP, pause=0.01):
-        if _role(heir, context) != "slave":
-            break
-        context.transport.ask({heir: REPORT_OFFSET}, timeout=TIMEOUT)
-    return ""
+def _usual_settings(primary: Seat, context: RunContext) -> dict[str, str]:
+    answer = _ask(primary, ("CONFIG", "GET", *WHILE_PAUSED), context)
+    return {} if isinstance(answer, Silence) else parse_settings(answer[0])
+
+
+def _insist(seat: Seat, commands: list[Command], context: RunContext) -> None:
+    """Send the commands until the server answers. If they were lost, it would stay paused."""
+    for _ in Wait(context.clock, HELD):
+        if not isinstance(context.transport.ask({seat: commands}, timeout=TIMEOUT)[seat], Silence):
+            return
+
+
+def _await_proxies(step: Failover, topology: Topology, state: State, context: RunContext) -> None:
+    """Keep the old primary paused while proxies may still send clients to it. A replica would refuse their writes.
+
+    Clients stay connected meanwhile. Otherwise they would come back and be closed again, and some retry only once.
+    """
+    checked = context.clock.now() + PROXY_CHECKS
+    old_run = state.servers[step.primary].run_id.encode()
+
+    def takes_writes() -> bool:
+        return _told(step.node, context).get("min_slaves_good_slaves") != "0"
+
+    def have_moved() -> bool:
+        answers = context.transport.ask(dict.fromkeys(topology.proxies, (("INFO", "server"),)), timeout=TIMEOUT)
+        replies = [answer[0] for answer in answers.values() if not isinstance(answer, Silence)]
+        infos = [reply for reply in replies if isinstance(reply, bytes)]
+        if any(old_run in info for info in infos):
+            return False
+        return len(infos) == len(topology.all_servers) or context.clock.now() >= checked
+
+    # If the new primary needs the old one as its replica, waiting would only prolong its errors.
+    if _await(takes_writes, NEWS_LIMIT, step, context):
+        _await(have_moved, PROXY_LIMIT, step, context)
 
 
 def _named_primaries(sentinels: Iterable[Seat], topology: Topology, context: RunContext) -> set[tuple[str, str]]:

@@ -115,7 +115,7 @@ def _force_failover(topology: Topology, context: RunContext, seat: Seat, state: 
                 return
             # No look follows the last one, so that one asks for nothing.
             if watch is not None and _is_ready_for(state.servers[seat].at, watch) and waited < phase.limit:
-                answers = context.transport.ask({sentinel: (fail_over(name, coordinated=False),)}, timeout=TIMEOUT)
+                answers = context.transport.ask({sentinel: (fail_over(name),)}, timeout=TIMEOUT)
                 refusal = refusal_of(answers[sentinel])
                 if not refusal:
                     done.update(phase.steps)

@@ -110,7 +110,7 @@ def preview_plan(topology: Topology, context: RunContext) -> PlanPreview:
     made = with_buffer_hazards(made, state.servers, lambda _: topology.name, topology.settings, context)
     phases = (*logins.before, *context.encryption_phases(topology.nodes), *restarts, *made.phases, *logins.after)
     made = Plan(phases, (*logins.hazards, *made.hazards), digest(facts))
-    return PlanPreview(made, price(made, topology, state), facts)
+    return PlanPreview(made, price(made, state), facts)
 
 
 def refuse_harmful_settings(topology: Topology, context: RunContext) -> list[Seat]:

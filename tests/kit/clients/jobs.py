@@ -1,0 +1,41 @@
+"""A Celery application with its default options. See `tests.kit.workers` for its input and output."""
+
+import itertools
+import json
+import ssl
+import sys
+import time
+from pathlib import Path
+
+from celery import Celery
+
+given = json.load(sys.stdin)
+app = Celery("jobs")
+urls = given["client_urls"]
+tls = {"ssl_ca_certs": given["ca"], "ssl_cert_reqs": ssl.CERT_REQUIRED} if given["tls"] else {}
+if given["client"] == "sentinel":
+    urls = [f"sentinel://{url.partition('://')[2]}" for url in urls]
+    login = {"username": given["user"], "password": given["password"], "ssl": given["tls"], **tls}
+    app.conf.broker_transport_options = {"master_name": given["primary_name"], "sentinel_kwargs": login}
+elif sys.argv[2] == "send":
+    urls = urls[:1]  # its only retry would go to the next proxy, which may not have moved yet
+app.conf.update(broker_url=";".join(urls), broker_use_ssl=tls, task_default_queue=given["queue"])
+
+
+def note(name, text):
+    with Path(name).open("a") as file:
+        file.write(f"{text}\n")
+
+
+@app.task(name="job")
+def job(number):
+    note("done", number)
+
+
+if sys.argv[2] == "work":
+    app.worker_main(["worker", "--concurrency=1", f"--hostname={given['queue']}"])
+else:
+    for number in itertools.count():
+        job.delay(number)
+        note("sent", number)
+        time.sleep(0.2)
