@@ -94,7 +94,7 @@ def test_haproxy_reaches_its_own_host_inside_and_others_outside():
     written = files(environment(*hosts, mode="sentinel", replicas=2, haproxy={"listen": "host"}))
     for line in ("bind 10.0.0.1:16379", "server h1:6379 10.0.0.1:6379", "server h2:6379 192.0.2.2:6379"):
         assert line in written["16379.conf"]
-    assert b"192.0.2.1\r\n".hex().upper() in written["16379.conf"], "Sentinels name the announced address"
+    assert b"192.0.2.1\r\n".hex() in written["16379.conf"], "Sentinels name the announced address"
     assert {"bind 10.0.0.1", "sentinel announce-ip 192.0.2.1"} <= {*written["26379.conf"].splitlines()}
     assert "replica-announce-ip 192.0.2.1\n" in written["6379.conf"]
 
