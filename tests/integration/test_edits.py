@@ -103,13 +103,21 @@ CASES = [(form, name) for form, (_, ways) in FORMS.items() for name in ways if n
 RUNNING = [case for case in CASES if case != ("sentinels", "address")]
 """The steps for that one go host by host, and there is only one host here."""
 OF_SAVED_DATA = ("mode", "port", "bus_offset", "name of a host", "address", "data", "persistence", "primary_name")
+NO_PAIRS = [
+    {"name", "base", "port", "address"},
+    {"open", "users", "adopted users", "exporter", "haproxy"},
+    {"mode", "times", "primary_name", "haproxy", "bus_offset", "shards", "TLS beside", "port of TLS", "clients of TLS"},
+    {"mode", "own certificates", "address"},
+    {"bus_offset", "exporter", "TLS beside", "port of TLS", "clients of TLS", "own certificates"},
+]
+"""Two of one row make an invalid file, or describe a second deployment beside the first."""
 
 
 def random_pairs(number):
     """Pairs of usable edits of different fields. Set SHARDWRIGHT_TEST_SEED for other ones."""
     pairs = []
     for (form, first), (other_form, second) in combinations(RUNNING, 2):
-        if form != other_form:
+        if form != other_form or any({first, second} <= row for row in NO_PAIRS):
             continue
         one, other = FORMS[form][1][first], FORMS[form][1][second]
         sections = [{path.split(".")[0] for path in (*edit.steps[0], *edit.good)} for edit in (one, other)]

@@ -124,6 +124,7 @@ def test_a_preview_refuses_the_restarts_that_the_deploy_refuses(pods: Pods) -> N
     write(pods, ("  storage:", "  annotations: {team: shop}\n  storage:"))
     previewed, refused = refusal("--dry"), refusal()
     assert (previewed, previewed[0], bool(previewed[1])) == (refused, 4, True)
+    pods.run("deploy", "--no-restart")
     assert refusal("--dry") == refused  # now the StatefulSets have the new template, as after a sync
     write(pods)
     assert (refusal("--dry"), refusal(), pods.uids()) == ((0, []), (0, []), before)

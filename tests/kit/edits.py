@@ -56,7 +56,7 @@ def provide(here: Path) -> None:
 def reasons(printed: str) -> set[str]:
     """The codes of the errors in the output of a run, and the hazards that they name."""
     codes = re.findall(r"(?m)^(?:ERROR |- )\[([a-z][a-z-]+)\] ", printed)
-    mistakes = re.findall(r"(?m)^\S*cluster.yml\S* \S+ \[([a-z-]+)\]$", printed)
+    mistakes = re.findall(r"(?m)^\S+: \S+ \[([a-z-]+)\]$", printed)
     hazards = re.findall(r"(?m)^- ([a-z]+(?:-[a-z]+)+): ", printed)
     return {*codes, *mistakes, *hazards} - {"several-failures"}
 
