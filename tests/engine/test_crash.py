@@ -311,12 +311,13 @@ def test_a_stop_hands_nothing_over_to_a_replica_that_lacks_keys(tmp_path):
         assert made.lost() == 0
 
 
-def test_after_a_loss_of_power_everything_comes_up_by_itself(tmp_path: Path) -> None:
+@pytest.mark.long
+def test_after_all_were_killed_everything_comes_up_by_itself(tmp_path: Path) -> None:
     """All are killed at once, and /run is empty."""
     with cluster(tmp_path / "host", bundled_binary(), EVERYSEC) as made:
         for number in range(3):
             made.write(number, 500)
-        made.wait_for_files(*range(3))  # what no disk has is lost with the power
+        made.wait_for_files(*range(3))  # what no file has is lost
         made.kill(*range(6))
         shutil.rmtree(made.made.root / "run")
         said = made.start(*range(6))

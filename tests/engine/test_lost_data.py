@@ -51,7 +51,7 @@ def is_released(made: Cluster, number: int) -> bool:
 
 @pytest.mark.parametrize("kept", [EVERYSEC, pytest.param(SNAPSHOTS, marks=pytest.mark.long)], ids=["aof", "snapshots"])
 @each_release
-def test_after_a_power_cut_a_primary_without_files_follows_its_replica(tmp_path: Path, binary: Path, kept) -> None:
+def test_after_all_were_killed_a_primary_without_files_follows_its_replica(tmp_path: Path, binary: Path, kept) -> None:
     with cluster(tmp_path / "host", binary, kept) as made:
         fill(made)
         made.kill(*range(6))

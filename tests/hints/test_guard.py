@@ -1,4 +1,4 @@
-"""After a power cut, the guard refuses to start a primary. Its hint is followed, and redis-py counts the keys."""
+"""After a crash of all servers, the guard refuses to start a primary. Its hint is followed, and redis-py counts the keys."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def deployed(tmp_path_factory) -> Iterator[Local]:
 
 
 class Outage:
-    """A cluster after a power cut. The snapshot of its primary `port` is older than the append-only file."""
+    """A cluster after a crash of all servers. The snapshot of its primary `port` is older than the append-only file."""
 
     def __init__(self, made: Local, stamp: str) -> None:
         self.made, self.keys = made, {f"k{n}": stamp for n in range(1000)}

@@ -20,7 +20,7 @@ DATA = "/var/lib/shardwright/cache"
 
 
 def readme_project(home, lab, more="", instances=2) -> Project:
-    project = Project(home, lab)
+    project = Project(home, lab, file_system="ext4")
     project.write("deploy.py", DEPLOY_PY)
     project.write("cache.yml", CACHE_YML + more)
     project.write("inventory.py", INVENTORY.replace('instances": 2', f'instances": {instances}'))
@@ -30,7 +30,7 @@ def readme_project(home, lab, more="", instances=2) -> Project:
 
 def reinstall(project: Project, *hosts) -> None:
     """After a power cut of all."""
-    project.lab.stop(*project.cache)
+    project.lab.cut_power(*project.cache)
     project.lab.reset(*hosts)
     project.lab.start(*(host for host in project.cache if host not in hosts))
     project.image(hosts)
@@ -53,6 +53,8 @@ class TestCluster:
             with server.client() as primary:
                 primary.function_flush()
                 assert primary.waitaof(1, 1, 4000) == [1, 1]
+        for host in project.cache:  # Valkey 8.0.1 answers WAITAOF before its sync
+            host.exec(f"sync -d {DATA}/*/appendonlydir/*.incr.aof")
         return keys
 
     def read(self, host) -> dict[str, str]:
@@ -81,8 +83,8 @@ class TestCluster:
     def test_a_damaged_primary_follows_after_a_power_cut_with_nobody_there(self, project: Project) -> None:
         keys = self.write(project, "before the damage")
         (host, port), *_ = self.places(project, "master")
-        host.exec(f"truncate -s -12 {DATA}/{port}/appendonlydir/*.base.rdb")
-        project.lab.stop(*project.cache)
+        host.exec(f"cd {DATA}/{port}/appendonlydir && truncate -s -12 *.base.rdb && sync *.base.rdb")
+        project.lab.cut_power(*project.cache)
         project.lab.start(*project.cache)
         eventually(lambda: self.read(host) == keys, "all keys are served")
         assert project.type(DEPLOY).proved

@@ -16,7 +16,7 @@ def test_a_damaged_primary_follows_its_replica_and_drops_its_files_after_three_d
     project = filled_cluster(tmp_path, lab)
     damaged = project.primary()
     project.cut_power()
-    garble(damaged.host.machine.home / f"upper{damaged.data}")
+    garble(damaged.files)
     lab.start(*project.hosts)
     project.await_releases()
     eventually(lambda: project.keys_in_cluster() == len(KEYS), "all keys are served")

@@ -64,7 +64,7 @@ def files(disks: Path) -> dict[Path, bytes]:
     return {file: file.read_bytes() for file in disks.rglob("*") if file.is_file()}
 
 
-def copy_as_after_a_power_cut(disks: Path, to: Path, copies: int) -> None:
+def copy_as_after_a_crash(disks: Path, to: Path, copies: int) -> None:
     """Copy the volumes of running servers, once each key is in so many append-only files."""
 
     def written() -> bool:
@@ -81,7 +81,7 @@ def test_a_lost_cluster_comes_back_under_another_name(kubernetes: KubernetesClus
         deploy(old)
         with redis.RedisCluster(host=old.address(), password=CANARY) as client:
             client.mset_nonatomic(KEYS)
-        copy_as_after_a_power_cut(first, left, 2)
+        copy_as_after_a_crash(first, left, 2)
     with on_disks(kubernetes, left, "cache", SHARDS) as pods:
         before = files(left)
         said = refused(pods, f"{old.space}/lost-shard-")
@@ -104,7 +104,7 @@ def test_lost_sentinels_come_back_under_another_name(kubernetes: KubernetesClust
     with on_disks(kubernetes, first, "lost", SERVERS) as old, SentinelPods(old).resolving() as ha:
         ha.deploy("--data", "primary=lost-server-1")
         ha.at("lost-server-1").mset(KEYS)
-        copy_as_after_a_power_cut(first, left, 3)
+        copy_as_after_a_crash(first, left, 3)
     with on_disks(kubernetes, left, "cache", SERVERS) as pods, SentinelPods(pods).resolving() as ha:
         before = files(left)
         refused(pods, f"{old.space}/lost-server-")

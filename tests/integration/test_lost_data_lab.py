@@ -57,6 +57,7 @@ class Server:
     def __init__(self, host: LabHost, port: int, options: dict[str, object]) -> None:
         self.host, self.port = host, port
         self.unit, self.data = f"shardwright-cache@{port}", f"/var/lib/shardwright/cache/{port}"
+        self.files = host.machine.files / self.data.lstrip("/")
         self.client = redis.Redis(host.address, port, retry=Retry(NoBackoff(), 0), **options)
 
     def is_primary(self) -> bool:
@@ -67,9 +68,8 @@ class Server:
         if self.host.machine.alive():
             self.host.exec(f"rm -r {self.data}/appendonlydir && rm -f {self.data}/dump.rdb")
         else:
-            data = self.host.machine.home / f"upper{self.data}"
-            shutil.rmtree(data / "appendonlydir")
-            (data / "dump.rdb").unlink(missing_ok=True)
+            shutil.rmtree(self.files / "appendonlydir")
+            (self.files / "dump.rdb").unlink(missing_ok=True)
 
     def is_released(self) -> bool:
         """Whether it is a primary or a linked replica, and nothing is left of a hold."""
@@ -84,6 +84,10 @@ class Server:
     def has_saved(self) -> bool:
         info = self.client.info()
         return not (info["aof_buffer_length"] or info["aof_rewrite_in_progress"] or info["aof_rewrite_scheduled"])
+
+    def sync(self) -> None:
+        """Do what the server does within a second. Redis 7.0 has no WAITAOF."""
+        self.host.exec(f"sync -d {self.data}/appendonlydir/*.incr.aof")
 
     def journal(self) -> str:
         return self.host.exec(["journalctl", "-q", "-b", "-o", "cat", "-u", self.unit]).stdout
@@ -138,7 +142,7 @@ class Project:
         return self.type("pyinfra -y inventory.py deploy.py", source)
 
     def cut_power(self) -> None:
-        self.lab.stop(*self.hosts)
+        self.lab.cut_power(*self.hosts)
         for server in self.servers:  # no host has closed its connections, so their next use would fail
             server.client.connection_pool.disconnect()
 
@@ -164,6 +168,8 @@ class Project:
         """Wait until there are so many copies of each key, and each is in an append-only file."""
         eventually(lambda: sum(one.client.dbsize() for one in self.servers) == copies * len(KEYS), "all have the keys")
         eventually(lambda: all(server.has_saved() for server in self.servers), "all have saved the keys")
+        for server in self.servers:
+            server.sync()
 
     def await_releases(self) -> None:
         for server in self.servers:
@@ -188,7 +194,7 @@ def eventually(condition: Callable[[], object], what: str) -> None:
 
 def filled_cluster(folder: Path, lab: Lab, source: Path = ROOT) -> Project:
     """Three shards with a replica each, on three hosts."""
-    lab.fresh(3)
+    lab.fresh(3, file_system="ext4")
     project = Project(folder, lab, instances=2)
     assert (done := project.deploy(source)).proved, done
     with project.cluster() as cluster:
@@ -250,7 +256,7 @@ def test_sentinels_with_tls_and_users_outlast_deleted_files_and_a_reinstalled_ho
         assert (done.code, "proved: 1 primary, 2 replicas, 3 Sentinels" in done.out) == (0, True), done
         return done
 
-    lab.fresh(3)
+    lab.fresh(3, file_system="xfs")
     project = Project(tmp_path, lab, instances=1, more=SENTINELS)
     deploy()
     project.primary().client.mset(KEYS)

@@ -161,7 +161,7 @@ class TestSentinels:
         assert self.copies(made) == [True] * 3
 
     @pytest.mark.long
-    def test_a_deploy_after_a_power_cut_and_two_reinstalled_hosts(self, made: Deployment) -> None:
+    def test_a_deploy_after_a_crash_of_all_and_two_reinstalled_hosts(self, made: Deployment) -> None:
         """One Sentinel is left, and can't replace the primary that it names."""
         primary, (reinstalled, whole) = made.primary(), made.replicas()
         kill_all(made)

@@ -155,7 +155,7 @@ class TestCluster:
     @pytest.mark.long
     @pytest.mark.parametrize(
         ("kind", "verb", "more"),
-        [("stop", "start", ""), ("power cut", "start", ""), ("stop", "deploy", ""), ("stop", "start", SNAPSHOTS)],
+        [("stop", "start", ""), ("kill", "start", ""), ("stop", "deploy", ""), ("stop", "start", SNAPSHOTS)],
     )
     def test_an_older_disk_follows(self, made: Local, kind: str, verb: str, more: str) -> None:
         cluster = Cluster(made, more)
@@ -181,7 +181,7 @@ class TestCluster:
         assert (played.code, cluster.values()) == (0, NEW), played
 
     @pytest.mark.long
-    @pytest.mark.parametrize("kind", ["stop", "power cut"])
+    @pytest.mark.parametrize("kind", ["stop", "kill"])
     def test_whole_disks_keep_their_primaries(self, made: Local, kind: str) -> None:
         cluster = Cluster(made)
         cluster.write(NEW)
@@ -347,7 +347,7 @@ class TestSentinels:
         assert [at(port).mget([*NEW]) == [*NEW.values()] for port in made.ports] == [True] * 3
 
     @pytest.mark.long
-    @pytest.mark.parametrize(("kind", "verb"), [("stop", "start"), ("power cut", "deploy")])
+    @pytest.mark.parametrize(("kind", "verb"), [("stop", "start"), ("kill", "deploy")])
     def test_an_older_disk_of_the_primary_and_a_damaged_replica(self, made: Deployment, kind: str, verb: str) -> None:
         primary, (damaged, _) = made.primary(), made.replicas()
         take_snapshot(made, primary)

@@ -66,9 +66,9 @@ OURS = "find /etc /opt /run /usr/bin /var/lib -maxdepth 3 '(' -name 'shardwright
 class Project:
     """The user's folder, and the hosts of its inventory."""
 
-    def __init__(self, home, lab):
+    def __init__(self, home, lab, file_system=""):
         self.home, self.lab, self.folder, self.packages = home, lab, home / "project", home / "packages"
-        *self.cache, self.web = hosts = lab.fresh(4)
+        *self.cache, self.web = hosts = lab.fresh(4, file_system=file_system)
         self.image(hosts)
         pip = [sys.executable, "-m", "pip", "-q"]
         build = [*pip, "wheel", "--no-deps", "--no-build-isolation", "-w", home / "wheels", ROOT]
@@ -88,6 +88,8 @@ class Project:
     def image(self, hosts):
         for host in hosts:
             host.exec(["sh", "-c", IMAGE])
+            if host.machine.disk:
+                host.machine.disk.sync()
 
     def write(self, name, text):
         (self.folder / name).write_text(text)

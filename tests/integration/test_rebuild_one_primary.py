@@ -181,7 +181,7 @@ def test_a_kill_at_each_kind_of_effect_lets_nobody_in(saved: Saved, tmp_path: Pa
             for number, moment, effect in map(str.split, (*KILLS, "1 after unmark", "1 before DEL")):
                 done = killed_pyinfra(made, f"{number}:{effect}", moment, "tool", words)
                 assert (" effect " in done.stdout, COPIED in done.stderr, entered) == (True, False, []), done.stderr
-                if effect == "FUNCTION":  # a power cut, while the Sentinels watch the seed
+                if effect == "FUNCTION":  # all are killed, while the Sentinels watch the seed
                     made.end()
         done = killed_pyinfra(made, "0", "after", "tool", words)
         assert (done.returncode, COPIED in done.stderr) == (0, False), done.stderr

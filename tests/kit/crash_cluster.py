@@ -245,7 +245,7 @@ class Cluster:
         return int(self.client(number).info("persistence").get("aof_buffer_length", 0))
 
     def kill(self, *numbers: int) -> None:
-        """Kill these servers at the same moment, like a power failure."""
+        """Kill these servers at the same moment."""
         pids = [self.pid(n) for n in numbers]
         for pid in pids:
             os.kill(pid, signal.SIGKILL)

@@ -154,7 +154,10 @@ class Outage:
 
     def _sync(self, servers):
         confirmed, persistence = self._confirmed(), self.project.setup.persistence
-        patiently(lambda: servers.sync(self._whole_shards(servers), persistence), SETTLE)
+        patiently(lambda: servers.write_files(self._whole_shards(servers), persistence), SETTLE)
+        # WAITAOF can't stand in for this: Valkey 8.0.1 answers it before the writes are on disk.
+        for place in servers.places:
+            self.project.sync_append_only_file(place)
         if persistence != "none":
             self.synced = confirmed
 

@@ -7,6 +7,7 @@ import os
 import shutil
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from tests.docs.pages import ROOT, blocks
@@ -84,6 +85,13 @@ class Project:
     def note(self, text):
         with (self.directory / "test.log").open("a") as log:
             print(time.strftime("%H:%M:%S"), text, file=log)
+
+    def sync_append_only_file(self, place):
+        """Do what the server does within a second."""
+        data = self.host_of(place).machine.files / f"var/lib/shardwright/{NAME}/{place[1]}"
+        for path in data.glob("appendonlydir/appendonly*.incr.aof"):
+            with suppress(FileNotFoundError), path.open("rb") as file:  # a rewrite deletes the old one
+                os.fdatasync(file)
 
     def copy_disks(self, target):
         """Copy the files of hosts that are off to `target`/ADDRESS/config and `target`/ADDRESS/data."""

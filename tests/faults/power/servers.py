@@ -16,6 +16,7 @@ from tests.faults.writers import LIBRARY, TAGS
 NAME = "cache"
 PASSWORD = "the-password-that-the-clients-use"
 SLOTS = 16384
+UNWRITTEN = ("aof_buffer_length", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
 NOT_YET = (Unsettled, OSError, Refusal)
 
 
@@ -88,22 +89,20 @@ class Servers:
                 shards[role[1], role[2]].append(place)
         return shards
 
-    def sync(self, shards, persistence):
-        """Bring all earlier writes to the disk of each member. Also loads the functions that writers call."""
+    def write_files(self, shards, persistence):
+        """Bring all earlier writes into the files of each member. Also loads the functions that writers call."""
         for primary, replicas in shards.items():
             with Connection(primary, self.password) as server:
-                server.call("FUNCTION", "LOAD", "REPLACE", LIBRARY)  # the waits need a write on their connection
+                server.call("FUNCTION", "LOAD", "REPLACE", LIBRARY)  # WAIT needs a write on its connection
                 if server.call("WAIT", len(replicas), 5000) < len(replicas):
                     raise Unsettled(f"the replicas of {primary} are behind")
-                if persistence == "snapshots":
-                    self._save([primary, *replicas])
-                elif persistence != "none" and server.call("WAITAOF", 1, len(replicas), 5000) != [1, len(replicas)]:
-                    raise Unsettled(f"the shard of {primary} has not synced its files")
-
-    def _save(self, places):
-        for place in places:
-            with Connection(place, self.password) as server:
-                server.call("SAVE")
+            for place in (primary, *replicas):
+                with Connection(place, self.password) as server:
+                    if persistence == "snapshots":
+                        server.call("SAVE")
+                    info = server.info("persistence")
+                if any(info.get(field, "0") != "0" for field in UNWRITTEN):
+                    raise Unsettled(f"{place} has not written its append-only file")
 
     def _ask(self, places, *command):
         replies = {}
