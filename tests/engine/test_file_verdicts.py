@@ -208,6 +208,14 @@ def test_an_empty_base_is_damage_although_a_server_starts_without_its_keys(tmp_p
 
 
 @valkey
+def test_the_repair_that_the_manual_names_keeps_what_came_before_the_damage(tmp_path: Path, binary: Path) -> None:
+    data = written(binary, tmp_path / "data")
+    appended(bytes(80) + SET)(data)
+    subprocess.run([binary.with_name("valkey-check-aof"), "--fix", part(data, "incr")], input=b"y\n", check=True)
+    assert (damage(binary, data), loaded(binary, data)) == ("", KEYS)
+
+
+@valkey
 def test_the_settings_decide_which_files_count(tmp_path: Path, binary: Path) -> None:
     data, snapshots = written(binary, tmp_path / "data"), "appendonly no\nsave 60 1"
     appended(SET[:9])(data)

@@ -838,6 +838,6 @@ def unit_of(case: str) -> str:
         spec = replace(spec, persistence=Persistence(aof=False, save=()))
     if case == "home":
         spec = replace(spec, paths=replace(spec.paths, data=spec.paths.data.__class__("/home/data")))
-    units = [f for f in blueprint_of(spec).files if f.path.endswith("@.service") and "exporter" not in f.path]
+    units = [f for f in blueprint_of(spec).files if f.path.endswith(f"-{spec.name}@.service")]
     (text,) = [unit.content for unit in units]
     return text

@@ -49,6 +49,10 @@ def check_setting(engine: Engine, version: Version | VersionRange, name: str, va
     if bad := re.search(r"[\x00-\x08\x0a-\x1f\x7f]", value):
         place = f"{len(value)} characters, {bad[0]!a} at position {bad.start()}"
         return (_problem("setting-control-character", name, place, "one line of text", "remove it"),)
+    if name.lower() == "rdbcompression" and value.lower() in ("lz4", "zstd"):
+        found = f"{value.lower()}, which compresses whole snapshots into a format that shardwright can't read"
+        hint = 'it reads their headers to find the newest copy, and to restore backups; "yes" compresses each value'
+        return (_problem("setting-value", name, found, "yes or no", hint),)
     *older, newest = tables_in(engine.product, version)
     if any(table.get(name) and not _check(engine, table, name, value) for table in older):
         return ()

@@ -11,6 +11,15 @@ await_address() {
     done
 }
 
+keeps_address() { # before a stop; says so if the server can no longer be reached
+    bound=${inside:-$address}
+    [ "$platform" = hosts ] && ! has_address || return 0
+    can_connect && talk "$address" "$asked" PING && return 0
+    tell "this host no longer has the address $bound: stopping without a handover; hint: order the service that provides it \
+before this one: shardwright explain host"
+    return 1
+}
+
 has_address() {
     case $bound in
     127.* | ::1 | 0.0.0.0 | ::) return 0 ;;

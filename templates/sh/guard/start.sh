@@ -159,7 +159,7 @@ handover() { # PORT
     paths "$1"
     read_conf
     await_own_copy "$address" "$asked" "$data"
-    has_shard "$1" || return 0
+    has_shard "$1" && keeps_address || return 0
     note_stop
     if [ "${role:-master}" = master ]; then
         hand_over "$1"

@@ -181,15 +181,15 @@ def test_an_emptied_primary_does_not_come_back_by_itself(
     aof: bool, save: tuple[tuple[int, int], ...], replicas: int, restart: str
 ) -> None:
     spec = replace(lab(), persistence=Persistence(aof=aof, save=save), replicas=replicas)
-    assert f"\nRestart={restart}\n" in text_of(blueprint_of(spec), "@.service")
+    assert f"\nRestart={restart}\n" in text_of(blueprint_of(spec), "lab@.service")
     openrc = text_of(blueprint_of(replace(spec, service_manager=ServiceManager.OPENRC)), "lab-6379")
     assert ("supervisor=supervise-daemon" in openrc) is (restart != "no")
     assert ("command_background=yes" in openrc) is (restart == "no")
 
 
 def test_there_are_descriptors_for_all_clients() -> None:
-    assert "\nLimitNOFILE=65536\n" in text_of(blueprint_of(lab()), "@.service")
-    many = text_of(blueprint_of(with_settings(lab(), maxclients="100000")), "@.service")
+    assert "\nLimitNOFILE=65536\n" in text_of(blueprint_of(lab()), "lab@.service")
+    many = text_of(blueprint_of(with_settings(lab(), maxclients="100000")), "lab@.service")
     (limit,) = [int(line.partition("=")[2]) for line in many.splitlines() if line.startswith("LimitNOFILE=")]
     assert limit >= 100_000 + 32
 
@@ -232,7 +232,7 @@ def test_mount_options_from_cluster_yml_are_kept() -> None:
 
 def test_specifiers_and_dollars_in_paths_are_literal_in_the_unit() -> None:
     odd = PurePosixPath("/srv/50% $HOME data")
-    unit = text_of(blueprint_of(replace(lab(), paths=replace(lab().paths, data=odd, prefix=odd))), "@.service")
+    unit = text_of(blueprint_of(replace(lab(), paths=replace(lab().paths, data=odd, prefix=odd))), "lab@.service")
     assert 'RequiresMountsFor="/srv/50%% $HOME data/lab/%i"' in unit
     assert 'ExecStart="/srv/50%% $$HOME data/lab/shardwright-guard" start %i' in unit
 
@@ -240,14 +240,14 @@ def test_specifiers_and_dollars_in_paths_are_literal_in_the_unit() -> None:
 @pytest.mark.parametrize(("path", "line"), [("/home/x", "ProtectHome=read-only"), ("/tmp/x", "PrivateTmp=no")])
 def test_the_unit_sees_its_own_paths(path: str, line: str) -> None:
     spec = replace(lab(), paths=replace(lab().paths, data=PurePosixPath(path)))
-    assert f"\n{line}\n" in text_of(blueprint_of(spec), "@.service")
-    assert f"\n{line}\n" not in text_of(blueprint_of(lab()), "@.service")
+    assert f"\n{line}\n" in text_of(blueprint_of(spec), "lab@.service")
+    assert f"\n{line}\n" not in text_of(blueprint_of(lab()), "lab@.service")
 
 
 def test_a_run_directory_elsewhere_is_made_by_the_deploy() -> None:
     spec = replace(lab(), paths=replace(lab().paths, run=PurePosixPath("/srv/run")))
     found = blueprint_of(spec)
-    assert "RuntimeDirectory" not in text_of(found, "@.service")
+    assert "RuntimeDirectory" not in text_of(found, "lab@.service")
     assert "/srv/run/lab/6379" in [d.path for d in found.directories]
 
 

@@ -57,6 +57,8 @@ def test_two_processes_of_a_seat_are_two_units_with_two_configurations() -> None
     assert units == [
         "/etc/systemd/system/shardwright-lab@.service",
         "/etc/systemd/system/shardwright-lab-sentinel@.service",
+        "/etc/systemd/system/shardwright-lab-mount@.service",
+        "/etc/systemd/system/shardwright-lab-sentinel-mount@.service",
     ]
     unit = text_of(found, units[1])
     assert "\nExecStart=/usr/bin/valkey-server /etc/shardwright/lab/%i.conf --sentinel\n" in unit

@@ -48,6 +48,9 @@ def running(blueprint: Blueprint) -> HostState:
     state = seen("running-debian-12")
     sums = {f.path: hashlib.sha256(f.content.encode()).hexdigest() for f in blueprint.files}
     paths = tuple((p, replace(s, sha256=sums[p]) if p in sums else s) for p, s in state.paths)
+    unit = state.path("/etc/systemd/system/shardwright-captured@.service")
+    newer_files = sums.keys() - dict(paths).keys()  # than the capture; they have the owner and mode of the unit
+    paths += tuple((path, replace(unit, sha256=sums[path])) for path in sorted(newer_files))
     instance = blueprint.instances[0]
     return replace(state, paths=paths, started=((instance.name, sums[instance.config]),))
 

@@ -30,7 +30,7 @@ def test_only_hosts_with_selinux_start_their_services_through_env(environment: E
         return {program for file in files for program in re.findall(r"(?m)^ExecSt\w+=-?(\S+)", file.content)}
 
     assert programs(replace(bare, selinux="permissive")) == {"/usr/bin/env"}
-    assert programs(bare) == {"/opt/shardwright/captured/shardwright-guard"}
+    assert programs(bare) == {"/opt/shardwright/captured/shardwright-guard", "/bin/sh"}
 
 
 def test_a_wrong_label_is_drift_that_needs_no_restart(blueprint: Blueprint, running: HostState) -> None:

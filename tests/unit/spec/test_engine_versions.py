@@ -39,6 +39,11 @@ def test_redis_8_8_has_its_settings_and_commands(version):
     assert load(f"{{product: redis, version: '{version}'}}", **OF_REDIS_8_8)[1] == ()
 
 
+def test_snapshots_that_are_compressed_as_a_whole_are_refused_with_our_own_reason():
+    with pytest.raises(SpecError, match="a format that shardwright can't read"):
+        load("{product: valkey, version: '9.2'}", settings="rdbcompression: lz4")
+
+
 def test_an_older_redis_is_told_which_version_has_them():
     assert refusals("{product: redis, version: '8.0'}", **OF_REDIS_8_8) == [
         ("setting-not-in-version", 'remove it, or ask for version ">=8.6"'),

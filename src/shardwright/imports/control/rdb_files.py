@@ -32,6 +32,7 @@ _OTHER_FILES = {
     b"\xfd7zXZ": ("is compressed with xz", "unpack it first"),
     b"PK\x03\x04": ("is a zip archive", "unpack it first"),
     b"age-encryption": ("is encrypted with age", "decrypt it first; for a backup of shardwright, use restore"),
+    b"VCS": ("is compressed as a whole by Valkey", "save it again after  CONFIG SET rdbcompression yes"),
     b"*": ("is an append-only file", AOF_HINT),
 }
 _HOW_TO_SAVE = "get a snapshot from the server:  redis-cli --rdb dump.rdb"

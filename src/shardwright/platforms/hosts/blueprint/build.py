@@ -64,6 +64,7 @@ class Site:
         sentinels: all Sentinels of the deployment, as ``address:port``.
         servers: all its servers, in the same form.
         selinux: whether the host has SELinux.
+        user_namespaces: whether it allows them.
     """
 
     spec: ClusterSpec
@@ -75,6 +76,7 @@ class Site:
     sentinels: tuple[str, ...] = ()
     servers: tuple[str, ...] = ()
     selinux: bool = False
+    user_namespaces: bool = True
 
     @property
     def manager(self) -> ServiceManager:
@@ -105,6 +107,7 @@ def blueprint(
     certificates: Certificates | None = None,
     *,
     selinux: bool = False,
+    user_namespaces: bool = True,
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
 
@@ -115,6 +118,7 @@ def blueprint(
         engine: the result of `engine_install` for `spec`.
         certificates: for TLS; None without it.
         selinux: whether the host has SELinux. That changes the text of some files, but no path.
+        user_namespaces: whether the host allows them. Otherwise, the units do without.
 
     Raises:
         ValueError: the host is not in the spec, or the service manager is `AUTO`.
@@ -123,7 +127,8 @@ def blueprint(
     endpoints = endpoints_of(spec)
     sentinels, servers = (_addresses(program, endpoints, processes) for program in ("sentinel", "server"))
     needs = server_of(processes).needs
-    site = replace(_site(spec, host, engine, needs), sentinels=sentinels, servers=servers, selinux=selinux)
+    site = replace(_site(spec, host, engine, needs), sentinels=sentinels, servers=servers)
+    site = replace(site, selinux=selinux, user_namespaces=user_namespaces)
     kernel = _kernel(spec) if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
@@ -317,7 +322,7 @@ def _mount(mount: MountSpec, site: Site) -> Mount:
     """The mount with its options.
 
     Some are always added, so that an unreachable file server doesn't block the boot. With systemd, the host waits in
-    the background until an NFS server answers, because nothing starts the servers again after a failed mount. If
+    the background until an NFS server answers, because nothing tries a failed mount again. If
     `cluster.yml` gives no options, an NFS mount gets options that prevent data loss when the file server fails.
     """
     nfs = mount.fstype.startswith("nfs")

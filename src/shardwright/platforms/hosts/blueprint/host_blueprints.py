@@ -27,6 +27,7 @@ from shardwright.platforms.hosts.blueprint.model import (
     ProgramSource,
 )
 from shardwright.platforms.hosts.bundle.facts import BundleFacts
+from shardwright.platforms.hosts.state.kernel_settings import allows_user_namespaces
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
@@ -47,23 +48,31 @@ class HostBlueprints:
         self._spec = spec
         self._processes = processes
         self._certificates = certificates
-        self._made: dict[tuple[str, bool], dict[ServiceManager, Blueprint]] = {}
+        self._made: dict[tuple[str, bool, bool], dict[ServiceManager, Blueprint]] = {}
 
-    def of(self, host: HostSpec, *, selinux: bool = False) -> dict[ServiceManager, Blueprint]:
+    def of(
+        self, host: HostSpec, *, selinux: bool = False, user_namespaces: bool = True
+    ) -> dict[ServiceManager, Blueprint]:
         """The blueprints of a host, by service manager."""
-        key = host.name, selinux
+        key = host.name, selinux, user_namespaces
         if key not in self._made:
             self._made[key] = {
                 spec.service_manager: blueprint(
-                    spec, self._processes, host.name, engine, self._certificates, selinux=selinux
+                    spec,
+                    self._processes,
+                    host.name,
+                    engine,
+                    self._certificates,
+                    selinux=selinux,
+                    user_namespaces=user_namespaces,
                 )
                 for spec, engine in self._decided
             }
         return self._made[key]
 
     def fitting(self, host: HostSpec, state: HostState) -> Blueprint:
-        """The blueprint for the service manager that the host has, and for SELinux if it has that."""
-        candidates = self.of(host, selinux=bool(state.selinux))
+        """The blueprint for the service manager that the host has, and for the way it is hardened."""
+        candidates = self.of(host, selinux=bool(state.selinux), user_namespaces=allows_user_namespaces(state))
         return candidates.get(state.manager) or next(iter(candidates.values()))
 
     def configurations(self) -> dict[Seat, dict[str, str]]:

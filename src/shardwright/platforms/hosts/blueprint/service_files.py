@@ -88,6 +88,7 @@ def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
         left_alone = f"/etc/needrestart/conf.d/shardwright-{site.spec.name}.conf"
         return (
             *(_systemd(site, process, sentinels) for process in kinds.values()),
+            *(_mount_waiter(site, process) for process in kinds.values() if not process.sidecar),
             _file(site, left_alone, "needrestart/cluster.conf.j2", {"cluster": site.spec.name}),
         )
     found = []
@@ -102,18 +103,20 @@ def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
 def kernel_files(site: Site, kernel: Iterable[KernelSetting]) -> tuple[File, ...]:
     """The files that set the kernel settings again at boot. The deploy itself sets them immediately."""
     name, values = site.spec.name, _common(site)
-    pairs = [(k.name, k.value) for k in kernel if k.path.startswith("/proc/sys/")]
     word = next(k.value for k in kernel if k.path.startswith("/sys/"))
-    sysctl = _file(
-        site, f"/etc/sysctl.d/60-shardwright-{name}.conf", "kernel/sysctl.conf.j2", {**values, "settings": pairs}
-    )
+    sysctl = []
+    # The last file wins. Minimums sort before all others, so that they never lower what the user has set.
+    for order, minimums in (("0", True), ("60", False)):
+        pairs = [(k.name, k.value) for k in kernel if k.path.startswith("/proc/sys/") and k.at_least == minimums]
+        path = f"/etc/sysctl.d/{order}-shardwright-{name}.conf"
+        sysctl.append(_file(site, path, "kernel/sysctl.conf.j2", {**values, "settings": pairs}))
     values |= {"word": word}
     if site.manager is ServiceManager.SYSTEMD:
-        return sysctl, _file(site, f"/etc/tmpfiles.d/shardwright-{name}.conf", "kernel/tmpfiles.conf.j2", values)
+        return *sysctl, _file(site, f"/etc/tmpfiles.d/shardwright-{name}.conf", "kernel/tmpfiles.conf.j2", values)
     if site.manager is ServiceManager.OPENRC:
         start = f"/etc/local.d/shardwright-{name}.start"
-        return sysctl, _script(site, start, "kernel/local.start.j2", values)
-    return (sysctl,)
+        return *sysctl, _script(site, start, "kernel/local.start.j2", values)
+    return tuple(sysctl)
 
 
 def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
@@ -125,8 +128,24 @@ def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
     words = "".join(f" {FILTERS['unit_exec'](word)}" for word in process.arguments)
     values = _common(site) | _kind(site, process) | {"arguments": words, "stop": f"{process.stop / 60:g}min"}
     values |= {"config_name": name, "sentinel_services": sentinel_services}
+    values |= {"unit": _unit(site.spec.name, process.name), "pins_threads": _pins_threads(site, process)}
     values |= {"module_paths": _module_paths(site) if process.name == SERVER else ()}
     return _file(site, path, "systemd/node@.service.j2", values)
+
+
+def _mount_waiter(site: Site, process: Process) -> File:
+    """The template unit that starts a process whose file system has come late.
+
+    If the mount wanted the units instead, the start of one server would start all others on that file system.
+    """
+    unit = _unit(site.spec.name, process.name)
+    values = _common(site) | {"unit": unit}
+    return _file(site, f"/etc/systemd/system/{unit}-mount@.service", "systemd/mount@.service.j2", values)
+
+
+def _pins_threads(site: Site, process: Process) -> bool:
+    """Whether the process binds its threads to CPUs. If the sandbox denies that, the server says nothing."""
+    return process.name == SERVER and any(name.lower().endswith("cpulist") for name, _ in site.spec.settings)
 
 
 def _module_paths(site: Site) -> tuple[str, ...]:
@@ -200,6 +219,7 @@ def _common(site: Site) -> dict[str, object]:
         "nofile": max(_FILES_FLOOR, clients + _FILES_SPARE),
         "notify": site.notify,
         "selinux": site.selinux,
+        "user_namespaces": site.user_namespaces,
         "tls": spec.tls is not None,
         "tls_client": "",
         "dns_certificates": spec.allows_dns_certificates,

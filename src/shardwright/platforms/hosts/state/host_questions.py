@@ -24,6 +24,7 @@ from shardwright.platforms.hosts.blueprint.paths import DATA_NOTE, KEY_RECORD, d
 from shardwright.platforms.hosts.firewall.firewalld import PRIORITY
 from shardwright.platforms.hosts.firewall.wanted import Names
 from shardwright.platforms.hosts.repository.channel import pin_paths
+from shardwright.platforms.hosts.state.kernel_settings import USER_NAMESPACES
 
 REDIS_DEFAULT_PORT = 6379
 OPENSSL = "/usr/bin/openssl"
@@ -86,6 +87,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
     source = first.engine.source
     packages = [name for _, names in source.packages for name in names] if isinstance(source, PackageSource) else []
     every = [i for b in blueprints for i in (*b.instances, *b.sidecars)]
+    kernel = [setting.path for blueprint in blueprints for setting in blueprint.kernel]
     units = [u for u in first.engine.masked_units if u.endswith(".service")] + [i.service for i in every]
     ports = {port for i in every for port in i.ports} | {REDIS_DEFAULT_PORT}
     data = [disk_place(first, i) for i in every]
@@ -117,7 +119,7 @@ def _questions(blueprints: tuple[Blueprint, ...]) -> dict[str, str]:
         "SW_CA": first.ca,
         "SW_MODULES": " ".join(module.path for module in first.modules),
         "SW_PACKAGED_MODULES": IN_PACKAGES,
-        "SW_KERNEL": _lines(k.path for b in blueprints for k in b.kernel),
+        "SW_KERNEL": _lines([*kernel, USER_NAMESPACES] if kernel else []),
         "SW_MOUNTS": _lines(m.target for m in first.mounts),
         "SW_DISKS": _lines([*data, *(parent(i.config) for i in every), *program_directories(first)]),
         "SW_PROGRAMS": _lines(first.programs),

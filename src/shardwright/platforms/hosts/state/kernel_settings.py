@@ -7,6 +7,15 @@ from collections.abc import Iterator
 from shardwright.platforms.hosts.blueprint.model import Blueprint, KernelSetting
 from shardwright.platforms.hosts.state.model import HostState
 
+USER_NAMESPACES = "/proc/sys/user/max_user_namespaces"
+
+
+def allows_user_namespaces(state: HostState) -> bool:
+    """Whether a unit can have a user namespace, now and after the next boot."""
+    limits = [value for path, value, _ in state.boot if path == USER_NAMESPACES]
+    limits += [setting.value for path, setting in state.kernel if path == USER_NAMESPACES]
+    return "0" not in limits
+
 
 def meets(setting: KernelSetting, value: str) -> bool:
     """Whether the host's value satisfies the setting."""
