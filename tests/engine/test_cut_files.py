@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.engine.test_file_verdicts import SET, appended, call, part, survey
 from tests.engine.test_files_aside import KEYS, write_to_disks
-from tests.kit.crash_cluster import EVERYSEC, SNAPSHOTS, Cluster, cluster
+from tests.kit.crash_cluster import EVERYSEC, PASSWORD, SNAPSHOTS, Cluster, cluster
 from tests.kit.lab.disk import Disk
 from tests.kit.power import cut_power, disk_at
 from tests.kit.releases import releases
@@ -28,7 +28,9 @@ LONG = pytest.mark.long
 
 @contextmanager
 def on_xfs(tmp_path: Path, binary: Path, persistence=EVERYSEC) -> Iterator[tuple[Cluster, Disk]]:
-    with disk_at(tmp_path / "disk", "xfs") as disk, cluster(disk.path / "host", binary, persistence) as made:
+    """With a short node timeout, a replica would replace a primary that is slow to return."""
+    timeout = ("cluster-node-timeout", "120000")
+    with disk_at(tmp_path / "disk", "xfs") as disk, cluster(disk.path / "host", binary, persistence, timeout) as made:
         yield made, disk
 
 
@@ -103,16 +105,49 @@ def test_a_copy_from_the_second_before_a_failover_neither_wins_nor_loses_slots(t
 
 
 @LONG
-def test_a_copy_is_not_used_if_slots_were_moving_or_it_is_from_an_earlier_start(tmp_path: Path) -> None:
+@releases("valkey-9.1", "redis-7.0")
+@pytest.mark.parametrize("target", [0, 2], ids=["new-epoch", "same-epoch"])
+def test_a_target_learns_from_the_others_which_slots_it_has_got_since_its_copy(tmp_path, binary, target) -> None:
+    """Since then, one slot has arrived, and the key of another."""
+    with on_xfs(tmp_path, binary) as (made, _):
+        giver, taker = made.client(1), made.client(target)
+        slots = {key: giver.cluster("KEYSLOT", key) for key in ("a1", "c")}
+
+        def open_slot(key: str) -> None:
+            giver.set(key, "moved")
+            taker.execute_command("CLUSTER SETSLOT", slots[key], "IMPORTING", giver.cluster("MYID"))
+            giver.execute_command("CLUSTER SETSLOT", slots[key], "MIGRATING", taker.cluster("MYID"))
+            giver.migrate("127.0.0.1", made.first + target, key, 0, 10_000, auth=PASSWORD)
+            await_copies(made)
+
+        open_slot("a1")
+        earlier = copy_of(made, target).read_text()
+        for client in (taker, giver):
+            client.execute_command("CLUSTER SETSLOT", slots["a1"], "NODE", taker.cluster("MYID"))
+        open_slot("c")
+        made.wait_for_files(target)
+        made.kill(target, target + 3)
+        copy_of(made, target).write_text(earlier)
+        (made.data(target) / "nodes.conf").write_bytes(b"")
+        made.start(target + 3, target)
+        made.settle()
+        assert made.client(target).get("a1") == b"moved"
+        with made.everywhere() as client:
+            assert client.get("c") == "moved"
+
+
+@LONG
+def test_a_copy_is_not_used_unconfirmed_while_slots_move_nor_from_an_earlier_start(tmp_path: Path) -> None:
     with on_xfs(tmp_path, bundled_binary()) as (made, _):
         made.client(0).execute_command("CLUSTER SETSLOT", 6000, "IMPORTING", made.client(1).cluster("MYID"))
-        made.client(0).execute_command("CLUSTER SAVECONFIG")
         await_copies(made)
-        made.kill(0, 2)
+        made.kill(*range(6))
         copy_of(made, 2).write_text("1" + copy_of(made, 2).read_text())
         for number in (0, 2):
             (made.data(number) / "nodes.conf").write_bytes(b"")
             assert "[nodes-conf-lost]" in made.control("start", number).stderr
+        assert made.made.guard("allow", str(made.first)).returncode == 0
+        assert "restored from its synced copy" in made.start(0)
 
 
 def test_a_primary_with_an_empty_base_waits_for_its_replica_and_follows_it(tmp_path: Path) -> None:

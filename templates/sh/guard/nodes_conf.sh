@@ -188,9 +188,7 @@ restore() { # PORT [ID]
     "whole ${2:-${found#whole }}") ;;
     *) refuse nodes-conf-unlike "$copy is '${found:-not there}', wanted a whole one${2:+ of $2}" "take one from a backup" ;;
     esac
-    # After a power cut, the guard's own copy is the newer one.
-    { list=$(synced_nodes "$data") && [ "$(printf '%s\n' "$list" | read_nodes -)" = "$found" ]; } || list=$(cat "$copy")
     aside=$nodes.$(date +%Y%m%dT%H%M%S)
-    { { [ ! -e "$nodes" ] || as_user mv "$nodes" "$aside"; } && write_as_user "$nodes" "$list"; } ||
+    { { [ ! -e "$nodes" ] || as_user mv "$nodes" "$aside"; } && write_nodes <"$copy"; } ||
         refuse data-dir-unwritable "$nodes can't be written" "look at its file system, owner and mode"
 }

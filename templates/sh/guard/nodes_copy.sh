@@ -38,26 +38,21 @@ may_win_slots() { # LIST
 }
 
 revivable_nodes() ( # DATA: prints the copy if `revive_nodes` would use it
-    list=$(synced_nodes "$1") && is_node_list "$list" && ! may_win_slots "$list" && printf '%s\n' "$list"
+    list=$(synced_nodes "$1") && is_node_list "$list" && printf '%s\n' "$list"
 )
 
-# The copy may lack the last second, in which this server may have been elected. So the other servers get 10 s to say so.
-revive_nodes() {
+# The copy may lack the last second, in which this server may have been elected, or got slots. The other servers know.
+revive_nodes() { # PORT
     list=$(revivable_nodes "$data") || return 0
-    unheard=$(printf '%s\n' "$list" | awk "$place_of"' NF >= 8 && $3 !~ /myself|noaddr|handshake/ { print place_of($2) }')
-    deadline=$(($(ticks) + 1000))
-    while [ -n "$unheard" ] && can_connect; do
-        round=$unheard unheard=''
-        for where in $round; do
-            [ "$(ticks)" -lt "$deadline" ] || break 2
-            if talk "${where%:*}" "${where##*:}" 'CLUSTER NODES' && says myself; then
-                list=$(newer_node_list "$list" "$said")
-            else
-                unheard="$unheard $where"
-            fi
-        done
-        [ -z "$unheard" ] || nap 1
-    done
+    if may_win_slots "$list" && [ ! -e "$allowed" ]; then
+        wait_because "$nodes is empty, and slots may have moved since its copy was made: asking the other servers"
+        correct_list 30
+        [ -n "$witness" ] ||
+            refuse nodes-conf-lost "$nodes is empty, slots may have moved since its copy was made, and no other server answers" \
+                "start the other servers, and deploy again; or '$0 allow $1' lets it start with that copy"
+    else
+        correct_list 10
+    fi
     # It may have voted in that second, too.
     list=$(printf '%s\n' "$list" | awk '$1 == "vars" { $5 = $3 } { print }')
     { is_node_list "$list" && write_file "$nodes" "$list"; } || unusable "$nodes can't be written"
@@ -65,24 +60,79 @@ revive_nodes() {
     keep_aside "the last change of $nodes may be lost"
 }
 
-# Prints LIST. If another server knows this one as a primary with a later epoch, roles and slots are those of its VIEW.
+correct_list() { # SECONDS: asks until all nodes of `list` have answered, and corrects it. Sets `witness` to one that has.
+    unheard=$(printf '%s\n' "$list" | awk "$place_of"' NF >= 8 && $3 !~ /myself|noaddr|handshake/ { print place_of($2) }')
+    deadline=$(($(ticks) + $1 * 100)) witness=''
+    while [ -n "$unheard" ] && can_connect; do
+        round=$unheard unheard=''
+        for where in $round; do
+            [ "$(ticks)" -lt "$deadline" ] || return 0
+            if talk "${where%:*}" "${where##*:}" 'CLUSTER NODES' && says myself; then
+                list=$(newer_node_list "$list" "$said") witness=$where
+            else
+                unheard="$unheard $where"
+            fi
+        done
+        [ -z "$unheard" ] || nap 1
+    done
+}
+
+# Prints LIST with what the VIEW of another server adds. If that knows this node as a primary with a later epoch, all roles and
+# slots are taken from it. Otherwise only slots that this node has got: those that it has lost have a later epoch anyway.
+# A slot that moves is marked on both ends. Without its mark, the target would drop the keys that have arrived.
 newer_node_list() { # LIST VIEW
     printf '%s\n' "$1" view "$2" | awk '
+        function note_slots(owners,   n, ends, range, slot) {
+            for (n = 9; n <= NF; n++) if ($n !~ /^\[/) {
+                ends = split($n, range, "-")
+                for (slot = range[1] + 0; slot <= range[ends] + 0; slot++) owners[slot] = $1
+            }
+        }
+        function note_marks(   n, slot, other) {
+            for (n = 9; n <= NF; n++) if ($n ~ /^\[/) {
+                slot = substr($n, 2) + 0
+                other = substr($n, length($n) - 40, 40)
+                if ($1 != me && other != me) continue
+                partner = $1 == me ? other : $1
+                if (($n ~ /-<-/) == ($1 == me)) { source[slot] = partner; gives[partner] = 1 } else target[slot] = partner
+            }
+        }
+        function has_got(slot,   former) {
+            former = owner[slot]
+            if (seen_owner[slot] != me || !leads) return 0
+            return epoch[former] < epoch[me] || (former == viewer && (former in gives))
+        }
         $0 == "view" { in_view = 1 }
-        !in_view { line[++count] = $0; listed[$1] = 1; if ($3 ~ /myself/) { me = $1; my_epoch = $7 + 0 } }
+        !in_view { line[++count] = $0 }
+        !in_view && NF >= 8 {
+            listed[$1] = 1
+            epoch[$1] = $7 + 0
+            note_slots(owner)
+            if ($3 ~ /myself/) { me = $1; leads = $3 ~ /master/; note_marks() }
+        }
         in_view && NF >= 8 && ($1 in listed) && ($4 == "-" || ($4 in listed)) {
-            state[$1] = ($1 == me ? "myself," : "") ($4 == "-" ? "master" : "slave") " " $4 " 0 " $6 " " $7 " connected"
-            for (n = 9; n <= NF; n++) if ($n !~ /^\[/) state[$1] = state[$1] " " $n
-            if ($1 == me && $3 ~ /master/ && NF > 8 && $7 + 0 > my_epoch) newer = 1
-            if ($7 + 0 > epoch + 0) epoch = $7
+            seen[$1] = ($1 == me ? "myself," : "") ($4 == "-" ? "master" : "slave") " " $4 " 0 " $6 " " $7 " connected"
+            note_slots(seen_owner)
+            if ($3 ~ /myself,master/) { viewer = $1; note_marks() }
+            if ($1 == me && $3 ~ /master/ && NF > 8 && $7 + 0 > epoch[me]) newer = leads = 1
+            if ($7 + 0 > latest + 0) latest = $7
         }
         END {
+            for (slot = 0; slot < 16384; slot++) {
+                if (newer || has_got(slot)) owner[slot] = seen_owner[slot]
+                if ((slot in source) && owner[slot] != me) marks = marks " [" slot "-<-" source[slot] "]"
+                if ((slot in target) && owner[slot] == me) marks = marks " [" slot "->-" target[slot] "]"
+            }
+            for (slot = first = 0; slot < 16384; slot++) if (owner[slot] != owner[slot + 1]) {
+                ranges[owner[slot]] = ranges[owner[slot]] " " (first == slot ? slot : first "-" slot)
+                first = slot + 1
+            }
             for (n = 1; n <= count; n++) {
                 $0 = line[n]
-                if (!newer) print
-                else if ($1 == "vars") print $1, $2, (epoch + 0 > $3 + 0 ? epoch : $3), $4, $5
-                else if ($1 in state) print $1, $2, state[$1]
-                else print $1, $2, $3, $4, $5, $6, $7, $8
+                slots = ranges[$1] ($1 == me && leads ? marks : "")
+                if ($1 == "vars") print $1, $2, (latest + 0 > $3 + 0 ? latest : $3), $4, $5
+                else if (newer && ($1 in seen)) print $1, $2, seen[$1] slots
+                else if (NF) print $1, $2, $3, $4, $5, $6, $7, $8 slots
             }
         }'
 }

@@ -54,7 +54,7 @@ join_shard() { # PORT
     [ "$platform $mode" != 'pods sentinel' ] || address=$(setting replica-announce-ip)
     read_limit
     empty=''
-    revive_nodes
+    revive_nodes "$1"
     replace_damaged "$1"
     ! lacks_data || empty=yes
     ask_shard "$1"
@@ -77,7 +77,7 @@ mend_pod() { # PORT: nobody can repair files in a container that does not start
         address=$(setting replica-announce-ip)
         restore_role "$1"
     else
-        revive_nodes
+        revive_nodes "$1"
         restore_node_list "$1"
     fi
     replace_refused "$1"
