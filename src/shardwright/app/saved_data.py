@@ -11,7 +11,6 @@ from shardwright.app.missing_keys import newest_record
 from shardwright.app.session import Session
 from shardwright.errors import ApplyError
 from shardwright.model.backup import SaveSnapshot
-from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Configure, Failover, Phase, RewriteAof, Until, steps_of
 from shardwright.model.progress import reporting
 from shardwright.model.report import Report
@@ -92,7 +91,7 @@ def _phase(seats: Collection[Seat]) -> Phase:
 
 def _require_saved(failures: dict[Seat, str]) -> None:
     for seat, why in failures.items():
-        hint = f"repair what its log names (shardwright logs {ENVIRONMENT} {seat}); then run the same command again"
+        hint = "repair what its log names, and run the same command again. Don't stop its shard until then"
         raise ApplyError(
             "persistence-failing", f"{seat} has its keys in memory, wanted them on its disk: {why}", hint=hint
         )
