@@ -62,7 +62,7 @@ class TestOnDiskWhenProved:
         """Four servers without replicas, of which one may be a spare."""
         made.ports = made.ports[:4]
         made.write(made.spec(more).replace("shards: 3", f"shards: {shards}").replace("replicas: 1", "replicas: 0"))
-        assert (done := made.shardwright("deploy", ".")).code == 0, done
+        assert (done := made.shardwright("deploy", ".", "--allow", "shortens-durability")).code == 0, done
 
     @pytest.mark.parametrize(
         ("before", "after", "persistence"),

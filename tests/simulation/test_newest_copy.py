@@ -94,7 +94,9 @@ def session_of(day: BadDay, command: Command, **options):
     day.power, day.await_ready, day.verify = lambda: power, id, lambda *_, **__: None
     day.spread_primaries = id
     site = day if command is not Command.APPLY else None
-    spec = SimpleNamespace(mode=Mode.CLUSTER if day.sharded else Mode.SENTINEL, name="cache", kubernetes=None)
+    spec = SimpleNamespace(
+        mode=Mode.CLUSTER if day.sharded else Mode.SENTINEL, name="cache", kubernetes=None, is_plain_cache=False
+    )
     return SimpleNamespace(
         **dict.fromkeys(("find_servers", "findings", "take_lock", "require_lock"), tuple),
         environment=SimpleNamespace(spec=spec, mode=day, servers=SimpleNamespace(nodes=())),

@@ -33,7 +33,7 @@ from shardwright.modes.phase_frame import timed_out
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.modes.replication.control.last_writes import await_loaded
 from shardwright.modes.replication.control.survey import stopped_servers
-from shardwright.modes.replication.recovery import Recovery, described, given_up, recover, unclear
+from shardwright.modes.replication.recovery import Recovery, described, given_up, recover, recover_cache, unclear
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 from shardwright.waiting import Wait
@@ -60,7 +60,8 @@ def survey(session: Session, *, disks: bool = True) -> tuple[Recovery, ...]:
     read_disks = session.installed.disks if disks and session.installed is not None else _no_disks
     with session.context() as context:
         shards = session.environment.mode.survey(context, read_disks, time.time())
-    recoveries = tuple(recover(shard, _chosen(session)) for shard in shards)
+    rule = recover_cache if session.environment.spec.is_plain_cache else recover
+    recoveries = tuple(rule(shard, _chosen(session)) for shard in shards)
     if HazardKind.LOSES_SHARD in session.request.allow:
         recoveries = tuple(map(given_up, recoveries))
     for recovery in recoveries:
@@ -111,10 +112,10 @@ def _refusal_of(session: Session, recoveries: Sequence[Recovery]) -> PlanError |
 
 
 def _waits_for_ever(recovery: Recovery) -> bool:
-    """Whether the guard of a primary with only a snapshot waits for a member that this run won't bring back."""
+    """Whether the guard of a primary without an append-only file waits for a member that this run won't bring back."""
     primary = recovery.shard.primary
-    has_snapshot = primary.position is not None and primary.position.from_snapshot
-    return bool(primary.waiting) and has_snapshot and any(not one.fenced for one in recovery.awaited)
+    lacks_writes = primary.position is None or primary.position.from_snapshot
+    return bool(primary.waiting) and lacks_writes and any(not one.fenced for one in recovery.awaited)
 
 
 def _newer_backups(session: Session, recoveries: Sequence[Recovery]) -> Iterator[str]:

@@ -136,7 +136,6 @@ class Process:
         arguments: command line arguments after that file.
         ready: purpose of the port that it listens on when it is ready; unique among the processes of a machine.
         stop: seconds that it may take to stop after SIGTERM.
-        restart: whether it is restarted when it dies.
         keeps: directives that the process itself writes to its configuration. It runs on a copy of its first file, and
             each start adds these lines of the previous copy. So a later deploy neither undoes them nor reports them as
             drift.
@@ -153,7 +152,6 @@ class Process:
     arguments: tuple[str, ...] = ()
     ready: str = "client"
     stop: float = 30.0
-    restart: bool = True
     keeps: tuple[str, ...] = ()
     sidecar: bool = False
     needs: Needs = Needs()

@@ -470,6 +470,13 @@ class ClusterSpec:
         return self.shards * (1 + self.replicas)
 
     @property
+    def is_plain_cache(self) -> bool:
+        """Whether only replicas keep the data while a server restarts."""
+        on_exit = (value.lower().split() for name, value in self.settings if name.lower() == "shutdown-on-sigterm")
+        saves = self.persistence.aof or self.persistence.save or any("save" in flags for flags in on_exit)
+        return bool(self.replicas) and not saves
+
+    @property
     def runs_bundled_engine(self) -> bool:
         """Whether the servers come from the bundle in shardwright's package, not from the user's bundle or image."""
         image = self.kubernetes.image if self.kubernetes is not None else ""

@@ -273,13 +273,7 @@ def _one_place_for_all(draft: Draft, at: Path, mount: MountSpec, target: PurePos
 
 def _persistence(draft: Draft) -> None:
     kept, replicas = draft.get("persistence", PersistenceSection), draft.number("replicas")
-    if kept is None or kept.aof or kept.save:
+    if kept is None or kept.aof or kept.save or replicas:
         return
-    if replicas:
-        found = "aof: false and save: [], with replicas and servers that are started again"
-        wanted = "an append-only file or at least one save point"
-        hint = 'a primary that starts empty makes its replicas empty; write  save: ["3600 1"]'
-        draft.refuse("nothing-persisted", ("persistence",), found, wanted, hint)
-    else:
-        hint = "a restart loses all data of the shard"
-        draft.warn("nothing-persisted", ("persistence",), "aof: false and save: []", "something that is kept", hint)
+    hint = "a restart loses all data of the shard"
+    draft.warn("nothing-persisted", ("persistence",), "aof: false and save: []", "something that is kept", hint)

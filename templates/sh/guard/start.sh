@@ -55,6 +55,7 @@ join_shard() { # PORT
     read_limit
     empty=''
     revive_nodes "$1"
+    drop_old_snapshot "$1"
     replace_damaged "$1"
     ! lacks_data || empty=yes
     ask_shard "$1"

@@ -168,23 +168,12 @@ def test_a_newline_in_a_setting_is_refused() -> None:
     assert caught.value.code == "value-has-newline"
 
 
-@pytest.mark.parametrize(
-    ("aof", "save", "replicas", "restart"),
-    [
-        (True, (), 1, "on-failure"),
-        (False, ((60, 1),), 1, "on-failure"),
-        (False, (), 1, "no"),
-        (False, (), 0, "on-failure"),
-    ],
-)
-def test_an_emptied_primary_does_not_come_back_by_itself(
-    aof: bool, save: tuple[tuple[int, int], ...], replicas: int, restart: str
-) -> None:
-    spec = replace(lab(), persistence=Persistence(aof=aof, save=save), replicas=replicas)
-    assert f"\nRestart={restart}\n" in text_of(blueprint_of(spec), "lab@.service")
+def test_a_server_without_persistence_is_restarted_and_keeps_no_file_of_a_sync() -> None:
+    spec = replace(lab(), persistence=Persistence(aof=False, save=()), replicas=1)
+    assert "\nRestart=on-failure\n" in text_of(blueprint_of(spec), "lab@.service")
+    assert "\nrdb-del-sync-files yes\n" in text_of(blueprint_of(spec), "6379.conf")
     openrc = text_of(blueprint_of(replace(spec, service_manager=ServiceManager.OPENRC)), "lab-6379")
-    assert ("supervisor=supervise-daemon" in openrc) is (restart != "no")
-    assert ("command_background=yes" in openrc) is (restart == "no")
+    assert "supervisor=supervise-daemon" in openrc
 
 
 def test_there_are_descriptors_for_all_clients() -> None:

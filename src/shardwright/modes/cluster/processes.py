@@ -15,15 +15,12 @@ from shardwright.spec.model import ClusterSpec
 def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process, ...]]:
     """The processes on each seat of `topology`, including spares, as `spec` configures them."""
     configuration = ProcessFile("conf", partial(server_configuration, spec, topology), secret=spec.security.closed)
-    kept = spec.persistence.aof or bool(spec.persistence.save)
     server = Process(
         SERVER,
         "server",
         {"client": 0, "bus": spec.bus_offset, **({"tls": spec.tls.port_offset} if spec.tls else {})},
         (configuration,),
         stop=STOP_SECONDS,
-        # A primary without persistence would restart empty, and its replicas would copy that before a failover.
-        restart=kept or spec.replicas == 0,
         needs=Needs(address_per_server=True),
     )
     return dict.fromkeys((*topology.nodes, *topology.spares), (server, *exporters(spec)))

@@ -82,11 +82,9 @@ class Recovery:
     def wait_hazards(self) -> tuple[Hazard, ...]:
         """What may be lost if that primary starts without the `awaited` members."""
         primary, hazards = self.shard.primary, []
+        data = f"only {_age(primary.position)}" if primary.position is not None else "no keys"
         for member in self.awaited:
-            text = (
-                f"{self.shard.name}: {primary.name} would start with {_age(_position(primary))}, and later writes "
-                f"would be lost; {described(member)}"
-            )
+            text = f"{self.shard.name}: {primary.name} would start with {data}, and {described(member)}"
             hazards.append(Hazard(HazardKind.DISCARDS_WRITES, primary.name, text))
         return tuple(hazards)
 
@@ -124,6 +122,15 @@ def recover(shard: ShardSurvey, chosen: Collection[str] = ()) -> Recovery:
     if not replicas:
         return Recovery(shard, primary if primary.running else None)
     return _among(shard, replicas, chosen)
+
+
+def recover_cache(shard: ShardSurvey, chosen: Collection[str] = ()) -> Recovery:
+    """Like `recover`, for servers that load no files. If no member has a copy in memory, the primary starts empty."""
+    primary, *replicas = (one if one.running else replace(one, position=None, damage="") for one in shard.members)
+    recovery = recover(replace(shard, primary=primary, replicas=tuple(replicas)), chosen)
+    if recovery.leader or recovery.rivals or primary.unknown or shard.orphaned:
+        return recovery
+    return replace(recovery, leader=primary)
 
 
 def unclear(recoveries: Sequence[Recovery]) -> PlanError | None:

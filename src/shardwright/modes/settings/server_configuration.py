@@ -27,6 +27,8 @@ def persistence_settings(spec: ClusterSpec) -> dict[str, str]:
         "appendonly": "yes" if kept.aof else "no",
         "appendfsync": kept.fsync,
         "save": " ".join(f"{seconds} {changes}" for seconds, changes in kept.save),
+        # Otherwise a restart would load the file of the last full sync. The guard knows a plain cache by this line.
+        **({"rdb-del-sync-files": "yes"} if spec.is_plain_cache else {}),
     }
 
 

@@ -182,7 +182,6 @@ def _kind(site: Site, process: Process) -> dict[str, object]:
     return {
         "server": _program(site, process),
         "role": role,
-        "restart": process.restart,
         "keeps": " ".join(process.keeps),
     }
 
