@@ -21,8 +21,9 @@ def verify(session: Session) -> None:
         from shardwright.app.backup.recovery import recovery_findings  # rarely needed
 
         session.found += recovery_findings(owner_of(session.environment, session.platform), spec.backup)
+    keeps_files = may_keep_files(session)  # first: a look at the pods replaces the findings of `find_servers`
     session.find_servers()
-    if may_keep_files(session):
+    if keeps_files:
         session.found += report_files_aside(session, marks=False)
     with session.context() as context:
         findings = (*session.findings(), *unfinished_findings(session, context.transport))
