@@ -15,6 +15,8 @@ ALLOWED = {
     "platforms/kubernetes/control/volumes.py: refuse_other_mode": "its message quotes the field of cluster.yml",
     "platforms/hosts/blueprint/build.py: layout": "hosts store the name of the mode, to notice a change of it",
     "platforms/hosts/state/refused_changes.py: _layout": "it judges a change from that stored name to another",
+    "platforms/hosts/state/saved_layout.py: other_mode": "it judges that change by the data of stopped servers",
+    "platforms/hosts/state/saved_layout.py: other_primary_name": "it compares a field of cluster.yml with saved files",
 }
 """The functions that ask, each with its reason."""
 

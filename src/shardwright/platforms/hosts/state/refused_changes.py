@@ -73,7 +73,8 @@ def rebuild_hint(cluster: str) -> str:
         f"clients, and run:  shardwright backup create {ENVIRONMENT} --to moving  and if that succeeds:  "
         f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}  Then with the new file, and the folder that "
         f"the backup has printed:  shardwright deploy {ENVIRONMENT} --data from_backup=moving/FOLDER  "
-        f"(without a password: deploy, then  shardwright restore {ENVIRONMENT} --from moving/FOLDER)"
+        f"(without a password: deploy, then  shardwright restore {ENVIRONMENT} --from moving/FOLDER "
+        "--allow serves-partial-data)"
     )
 
 
@@ -192,7 +193,9 @@ def _bus_port(who: str, blueprint: Blueprint, instance: Instance, state: HostSta
     listening = {holder for port in instance.client_ports for holder in state.holders(port)}
     if not bus_port or pid is None or pid not in listening or pid in state.holders(bus_port):
         return
-    if any(key == "mode" and was != Mode.CLUSTER for _, key, was in state.layout):  # it has never had a bus
+    if any(
+        key == "mode" and (key, was) not in blueprint.layout for _, key, was in state.layout
+    ):  # it has never had a bus
         return
     stop = _stop(blueprint, instance, pid)
     yield PlanError(

@@ -48,8 +48,8 @@ def other_mode(spec: ClusterSpec, data: dict[Instance, SavedData]) -> PlanError 
 def other_bus_ports(spec: ClusterSpec, data: dict[Instance, SavedData]) -> Iterator[PlanError]:
     """An error if all nodes would start on new bus ports. One alone would still find the others."""
     offsets = {saved.bus_port - server.endpoint.port for server, saved in data.items()}
-    all_known = all(saved.bus_port for saved in data.values())
-    if spec.mode.sharded and all_known and len(offsets) == 1 and spec.bus_offset not in offsets:
+    all_known = all(saved.bus_port and server.endpoint.bus_port for server, saved in data.items())
+    if all_known and len(offsets) == 1 and spec.bus_offset not in offsets:
         yield PlanError(
             "bus-port-changed",
             f"the nodes of {spec.name} know each other with bus_offset: {min(offsets)}, and cluster.yml now wants "
