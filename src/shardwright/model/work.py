@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from shardwright.model.wording import size
+from shardwright.model.wording import count, size
 
 ATTEMPTS = 3
 """How often the same work may begin. Work that begins again and again does not advance."""
@@ -33,7 +33,7 @@ class Work:
     def amount(self) -> str:
         """How much is done, in words."""
         if self.in_keys:
-            return f"{self.done:,} of {self.total:,} keys"
+            return f"{self.done:,} of {self.total:,} keys" if self.total else count(self.done, "key")
         return f"{size(self.done)} of {size(self.total)}" if self.total >= self.done else size(self.done)
 
 

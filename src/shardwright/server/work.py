@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from shardwright.model.work import Work
 from shardwright.server.replies import number
@@ -24,6 +25,12 @@ def copy_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
 def save_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
     """The snapshot or the append-only file that this server is writing."""
     return _child_work(name, info, "saves a snapshot")
+
+
+def move_work(name: str, info: Mapping[str, str]) -> Iterator[Work]:
+    """The keys that the source of an atomic move has sent. Its total is left out: that counts the keys that stay, too."""
+    action = "saves a snapshot" if info.get("rdb_bgsave_in_progress") == "1" else "sends its slots"
+    return (replace(work, total=0) for work in _child_work(name, info, action))
 
 
 def _child_work(name: str, info: Mapping[str, str], snapshot: str) -> Iterator[Work]:

@@ -25,7 +25,9 @@ from shardwright.modes.cluster.control.databases import read_load
 from shardwright.modes.cluster.control.slot_windows import WINDOW, windows
 from shardwright.modes.cluster.migration_commands import CANCEL, migrate_slots
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.ports import Clock, Transport
+from shardwright.server.work import move_work
 from shardwright.waiting import Wait
 
 LIMIT = 3600.0
@@ -112,6 +114,7 @@ def _await_ends(
     if not running:
         return failed
     wait = Wait(clock, LIMIT, 0.02, progress=progress, phase="move slots")
+    wait.work = ServerWork(transport, {step.node for step in steps}, move_work)
     for look, _ in enumerate(wait):
         answers = transport.ask({s.node: [_ASK] for s in running}, timeout=TIMEOUT)
         for step in list(running):

@@ -42,8 +42,10 @@ from shardwright.modes.cluster.migration_commands import DESCRIBE_IMPORT_COMMAND
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
+from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.run_context import RunContext
 from shardwright.server.replies import number, parse_fields, printable
+from shardwright.server.work import move_work
 from shardwright.waiting import Wait
 
 SMALLEST = 32 * 2**20
@@ -177,6 +179,7 @@ class SlotImports:
 
     def _await_ends(self, running: list[_Import]) -> None:
         wait = Wait(self._context.clock, LIMIT, 0.005, 0.5, self._context.progress, PHASE)
+        wait.work = ServerWork(self._transport, {one.window.step.node for one in running}, move_work)
         for waited in wait:
             ends = [end for one in running for end in (one.window.step.node, one.window.step.target)]
             answers = self._transport.ask(dict.fromkeys(ends, _LOOK), timeout=TIMEOUT)

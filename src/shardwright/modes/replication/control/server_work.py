@@ -19,7 +19,7 @@ _QUESTIONS: tuple[Command, ...] = (("INFO", "persistence"), ("INFO", "replicatio
 
 @dataclass(slots=True)
 class ServerWork:
-    """The work of `seats`, which a loop may change between looks. `kind` is `copy_work` or `save_work`."""
+    """The work of `seats`, which a loop may change between looks. `kind` is a function of `server.work`."""
 
     transport: Transport
     seats: Iterable[Seat]
