@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from shardwright.model.work import Work
 from shardwright.platforms.file_work import SECONDS, parse_work, work_script
+from shardwright.platforms.kubernetes.containers import VOLUME
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
-from shardwright.platforms.kubernetes.manifests import VOLUME
 
 CONNECT_SECONDS = 2.0
 
