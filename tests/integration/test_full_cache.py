@@ -100,6 +100,7 @@ def test_a_full_cache_is_restored_by_keys(tmp_path, engine):
 
         primaries(local)[1].shutdown(nosave=True)
         shutil.rmtree(local.base / f"data/{local.name}/{local.ports[1]}")
+        (local.base / f"config/{local.name}/{local.ports[1]}.expected").unlink()
         succeeds(local, "restore", ".", "--from", "backups", "--into", "lost-shards", "--allow", "loses-shard")
         assert_back(local, keys, 0.75)
 
