@@ -32,7 +32,9 @@ CASES = {
     "stale-replica": Case(Setup("sentinel", "xfs"), History(down="replica", down_for=1), "lost"),
     "zeros": Case(Setup("cluster", "ext4"), History(), "down", "zeros"),
     "empty-nodes-conf": Case(Setup("cluster", "xfs"), History(second_cut=7), "down", "empty nodes.conf"),
-    "dead-host": Case(Setup("cluster", persistence="always"), History(fate="never"), "down-after-deploy"),
+    "dead-host": Case(
+        Setup("cluster", persistence="snapshots"), History(fate="never", victim="primary"), "down-after-deploy"
+    ),
     "dead-replica": Case(Setup("sentinel"), History(fate="never", victim="replica"), "twin-serves"),
 }
 
