@@ -359,6 +359,10 @@ class Machine:
         groups = self._cgroups()
         for group in groups:
             wait_for(lambda group=group: _made(group), 5, f"the cgroup {group}")  # type: ignore[misc]
+            # Otherwise all hosts together get as much of a busy processor as one process outside.
+            if (shares := group.parent / "cpu.shares").exists():
+                hosts = [folder for folder in group.parent.iterdir() if folder.is_dir()]
+                shares.write_text(str(1024 * len(hosts)))
             if os.environ.get(MEMORY_VARIABLE) and group.is_relative_to(memory_root()):
                 limit_memory(group, os.environ[MEMORY_VARIABLE])
         return groups
