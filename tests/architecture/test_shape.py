@@ -6,9 +6,12 @@ The direction of imports is in importlinter.ini, which scripts/test runs.
 from __future__ import annotations
 
 import ast
+import re
 import sys
+import tomllib
 from collections.abc import Iterator
 from functools import cache
+from importlib.metadata import packages_distributions
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -91,6 +94,15 @@ def test_each_library_is_imported_in_one_package() -> None:
 def test_every_imported_library_is_in_the_list() -> None:
     known = {*DOORS, *sys.stdlib_module_names, "shardwright"}
     assert {(s, name) for s in SOURCES for name in imports(s) if name not in known} == set()
+
+
+def test_every_imported_library_is_declared() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    requirements = [*project["dependencies"], *project["optional-dependencies"]["bundle"]]
+    declared = {re.split("[<>=]", requirement)[0] for requirement in requirements}
+    distributions = packages_distributions()
+    for library in {name for source in SOURCES for name in imports(source)} & DOORS.keys():
+        assert declared & {name.lower().replace("_", "-") for name in distributions[library]}, library
 
 
 def test_the_model_imports_only_the_standard_library() -> None:
