@@ -53,6 +53,7 @@ STUCK = {
 """Mistakes with which a pod does not come back, by the words of Kubernetes."""
 REFUSED: dict[str, tuple[str, Fields]] = {
     "size": ("volume-not-resized", {"storage.size": "2Gi"}),
+    "no claims": ("volumes-twice", {"storage.emptyDir": True}),
     "class": ("volumes-changed", {"storage.storageClassName": "another"}),
     "provisioner": ("volumes-changed", {"storage.provisioner": "disk.example", "storage.parameters": {"type": "fast"}}),
     "nfs": (

@@ -12,7 +12,9 @@ from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.app.verbs import Lock, Login, verb_of
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import ProgressEvent
+from shardwright.model.run import Command
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.platform import Platform
 from shardwright.spec.model import Transport
@@ -25,6 +27,7 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
     Raises:
         ShardwrightError: the platform can't be reached, or the certificates would not work.
     """
+    request = _with_implied_consents(environment, request)
     verb, new_session = verb_of(request), partial(session_of, request, front_end)
     if verb.login is Login.OFFLINE:
         yield new_session(environment, HostsPlatform())
@@ -59,6 +62,15 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             yield new_session(environment, platform)
     else:
         yield new_session(environment, HostsPlatform())
+
+
+def _with_implied_consents(environment: Environment, request: Request) -> Request:
+    """Pods without claims never come back with data. So a deploy loses nothing when it gives up their identities."""
+    pods = environment.spec.kubernetes
+    forms_cluster = request.command in (Command.DEPLOY, Command.PLAN, Command.APPLY) and request.from_backup is None
+    if pods is None or not pods.empty_dir or pods.adopt or not forms_cluster:
+        return request
+    return replace(request, allow=(*request.allow, HazardKind.LOSES_SHARD, HazardKind.LEAVES_OTHER_CLUSTER))
 
 
 def _with_ca(environment: Environment, request: Request, *, makes_ca: bool) -> Environment:

@@ -15,7 +15,7 @@ from shardwright.engines.values import bytes_of
 from shardwright.spec import expose, kubernetes_storage, policies, resources
 from shardwright.spec.draft import Draft
 from shardwright.spec.file_access import absence
-from shardwright.spec.kubernetes_storage import class_of, export_of
+from shardwright.spec.kubernetes_storage import class_of, export_of, has_empty_dir
 from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import Access, Domain, HostSpec, KubernetesSpec, Product
 from shardwright.spec.quantity import bytes_of_quantity, stored_size
@@ -108,6 +108,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         export=export_of(draft, section.storage),
         local=section.storage.local,
         storage_size=stored_size(section.storage.size),
+        empty_dir=has_empty_dir(draft, section.storage),
         expose=expose.value_of(section.expose) if section.expose is not None else None,
         adopt=tuple(sorted(section.adopt.items())),
         labels=tuple(sorted(section.labels.items())),

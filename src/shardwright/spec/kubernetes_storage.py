@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from shardwright.spec.draft import Draft
 from shardwright.spec.model import HostSpec, NfsExport, StorageClass
-from shardwright.spec.schema import KubernetesSection, VolumeSection
+from shardwright.spec.schema import KubernetesSection, PersistenceSection, VolumeSection
 from shardwright.spec.security import ssh_login
 from shardwright.spec.storage import check_nfs_options
 
@@ -24,7 +24,9 @@ _NFS_OPTIONS = ("nfsvers=4.1", "hard", "timeo=600", "retrans=2", "noresvport", "
 def check(draft: Draft, section: KubernetesSection) -> None:
     """Adds every problem with the volumes to `draft`."""
     at, volume = ("kubernetes", "storage"), section.storage
-    if volume.local:
+    if volume.emptyDir:
+        _check_empty_dir(draft, volume)
+    elif volume.local:
         _check_local(draft, section)
     elif volume.nfs is not None:
         _check_export(draft, section)
@@ -41,6 +43,27 @@ def check(draft: Draft, section: KubernetesSection) -> None:
             wanted = f"a name that never repeats, with {_VOLUME} in it"
             hint = "a claim that is made again could get the old directory, with the old data"
             draft.refuse("volume-directory-repeats", (*at, "parameters", "subDir"), directory, wanted, hint)
+
+
+def has_empty_dir(draft: Draft, volume: VolumeSection) -> bool:
+    """Whether the pods get no claims. That is the default for a cache with replicas, if it names no storage."""
+    is_default = not volume.model_fields_set and bool(draft.number("replicas")) and not _persists(draft)
+    return volume.emptyDir or is_default
+
+
+def _persists(draft: Draft) -> bool:
+    persistence = draft.get("persistence", PersistenceSection)
+    return persistence is not None and bool(persistence.aof or persistence.save)
+
+
+def _check_empty_dir(draft: Draft, volume: VolumeSection) -> None:
+    at = ("kubernetes", "storage")
+    for name in sorted(volume.model_fields_set - {"emptyDir"}):
+        hint = "with emptyDir, the pods have no volume claims"
+        draft.refuse("volumes-twice", (*at, name), f"emptyDir and {name}", "one of them", hint, key=True)
+    if _persists(draft):
+        hint = "its files are deleted with each pod; write  persistence: {aof: false, save: []}"
+        draft.refuse("volumes-twice", (*at, "emptyDir"), "emptyDir and persistence", "one of them", hint, key=True)
 
 
 def _check_export(draft: Draft, section: KubernetesSection) -> None:

@@ -203,6 +203,7 @@ class VolumeSection(Section):
     provisioner: str = Field(default="", description="provisioner of a StorageClass that shardwright creates")
     parameters: dict[str, str] = Field(default={}, description="parameters of that provisioner")
     mountOptions: list[str] = Field(default=[], description="mount options of the volumes")
+    emptyDir: bool = Field(default=False, description="true or false: no claims, for servers without persistence")
 
 
 class NodeSection(Section):

@@ -13,6 +13,7 @@ import yaml
 from tests.kit.environments import CANARY, ROOT
 from tests.kit.pod_specs import OLD, SPEC, pods
 
+from shardwright.errors import SpecError
 from shardwright.platforms.kubernetes.manifests import Manifest, existing_claim
 
 USERS = """\
@@ -164,3 +165,26 @@ def test_sizes_are_written_as_kubernetes_stores_them(size: str, stored: str) -> 
     found = parsed(pods(SPEC.replace("  resources:", storage)))["StatefulSet cache-shard-1"]
     claim = found["spec"]["volumeClaimTemplates"][0]["spec"]
     assert (claim["storageClassName"], claim["resources"]["requests"]["storage"]) == ("ebs.sc", stored)
+
+
+@pytest.mark.parametrize(
+    ("storage", "replicas", "has_claims"),
+    [
+        ("{}", 1, False),
+        ("{}", 0, True),
+        ("{emptyDir: true}", 0, False),
+        ("{emptyDir: false}", 1, True),
+        ("{size: 1Gi}", 1, True),
+    ],
+)
+def test_a_cache_without_persistence_gets_claims_only_on_request(storage, replicas, has_claims) -> None:
+    text = SPEC.replace("  resources:", f"  storage: {storage}\n  resources:")
+    manifests = pods(f"{text}replicas: {replicas}\npersistence: {{aof: false, save: []}}\n")
+    spec = yaml.safe_load(next(one.text for one in manifests if one.kind == "StatefulSet"))["spec"]
+    has_empty_dir = {"name": "data", "emptyDir": {}} in spec["template"]["spec"]["volumes"]
+    assert ("volumeClaimTemplates" in spec, has_empty_dir) == (has_claims, not has_claims)
+
+
+def test_only_pods_without_persistence_may_have_no_claims() -> None:
+    with pytest.raises(SpecError, match="emptyDir and persistence"):
+        pods(SPEC.replace("  resources:", "  storage: {emptyDir: true}\n  resources:"))

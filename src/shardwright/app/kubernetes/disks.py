@@ -68,6 +68,9 @@ class Volumes:
     def set_aside(self, names: Collection[str], *, with_identity: bool = False) -> None:
         """See `Site.set_aside`. Kubernetes starts a server again unless its StatefulSet is stopped."""
         self.session.require_lock()
+        if self._has_no_claims:  # the files end with the pods
+            self._await_end(self._delete_pods(names))
+            return
         self._pods = read_pods(self.platform.api, self.platform.spec.name)
         with self._mounted(names) as mounts:
             for name, why in mounts.failures.items():
@@ -88,12 +91,16 @@ class Volumes:
         self.session.require_lock()
         self._pods = read_pods(self.platform.api, self.platform.spec.name)
         unmarked = [name for name in names if "marked" not in self._run(name, name, MarkVerb.LOOK, mark)]
-        if not unmarked:
+        if not unmarked or self._has_no_claims:
             return
         with self._mounted(unmarked) as mounts:
             for name, why in mounts.failures.items():
                 raise _not_moved(name, f"no pod could mount its volume: {why}")
             self._change(mounts, MarkVerb.LOOK, mark)
+
+    @property
+    def _has_no_claims(self) -> bool:
+        return pods_of(self.platform.spec).empty_dir
 
     @property
     def _changes(self) -> bool:
@@ -117,8 +124,8 @@ class Volumes:
         # In a crash loop, or in a pod that is deleted, a container may end while it is read.
         ended = [name for name in running if disks[name].unknown and not self._pods[name].answers]
         others = [name for name in names if name not in disks] + ended
-        if not others:
-            return disks
+        if not others or self._has_no_claims:
+            return disks | dict.fromkeys(others, Disk())
         if not self._changes:
             unseen = Disk(unknown="its pod does not run, and only a deploy or a start mounts its volume", pending=True)
             return disks | dict.fromkeys(others, unseen)
@@ -150,7 +157,7 @@ class Volumes:
         for name in names:
             if (member := lost.get(name)) is not None:
                 yield name, Disk(unknown=f"its node {member.node.name} {member.node.state}", fenced=member.fenced)
-            elif not claims.get(f"data-{name}", {}).get("spec", {}).get("volumeName"):
+            elif not self._has_no_claims and not claims.get(f"data-{name}", {}).get("spec", {}).get("volumeName"):
                 yield name, self._without_volume(name, names, claims)
 
     def _without_volume(self, name: str, names: Collection[str], claims: Mapping[str, Object]) -> Disk:

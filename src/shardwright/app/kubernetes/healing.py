@@ -7,7 +7,7 @@ its volumes, so its members always get new ones, and only if the servers have re
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
 from shardwright.app.kubernetes.respread import Respread
@@ -79,8 +79,10 @@ class PodHealing:
         platform.stranded = decision.obstacles
         with reporting(self.session.progress, "leave lost nodes", count(len(self.rollout.lost), "member")):
             for member, keeper in decision.replaced:
-                assert member.claim is not None
                 self.session.require_lock()
+                if member.claim is None:  # the new pod shares nothing with this one
+                    decision.released.append(replace(member, fenced=True))
+                    continue
                 api, clock, spec = platform.api, platform.clock, platform.spec
                 platform.note_change(give_up_volume(api, clock, spec, member.claim, keeper=keeper, fenced=True))
                 mark_displaced(api, [member])
@@ -128,7 +130,8 @@ class PodHealing:
 
     def _judge(self, member: LostMember, recoveries: Sequence[Recovery]) -> Verdict:
         platform, stateful_set = self.platform, member.name.rpartition("-")[0]
-        if member.claim is None or not gets_new_volume(platform.spec):
+        needs_volume = member.pod is None or not member.pod.empty_dir
+        if needs_volume and (member.claim is None or not gets_new_volume(platform.spec)):
             return Verdict(obstacle="it can't get another volume")
         lost = {one.name for one in self.rollout.lost}
         others = {

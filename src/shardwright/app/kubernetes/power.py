@@ -16,7 +16,7 @@ from shardwright.platforms.kubernetes.control.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.stopped_sets import SetState, read_sets, release, scale
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
-from shardwright.platforms.kubernetes.manifests import wanted_members
+from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.waiting import Wait
 
@@ -66,6 +66,10 @@ class PodPower:
 
     def require_stoppable(self) -> None:
         """See `Power.require_stoppable`."""
+        if pods_of(self.platform.spec).empty_dir:
+            text = "these pods have no volume claims, so a stop would keep nothing that a start could use"
+            hint = f"shardwright remove {ENVIRONMENT} --data allow=stops-servers  ends them; a deploy makes new, empty ones"
+            raise PlanError("option-refused", text, hint=hint)
         sets = read_sets(self.platform.api, self.platform.spec.name)
         if deleting := [found.name for found in sets if found.deletes_claims]:
             text = f"StatefulSet {deleting[0]} has whenScaled: Delete, so a stop would delete its volumes"

@@ -17,6 +17,7 @@ from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.reconciler_status import before_removal
 from shardwright.platforms.kubernetes.control.volumes import read_claims
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
 
 
@@ -59,7 +60,9 @@ class PodRemoval(Job[DeleteObject]):
         notes = self.session.notes
         notes += [text for _, text in self.platform.changes()] or ["There was nothing to remove."]
         notes += self._reconciler_notes
-        if self._with_data:
+        if pods_of(self.platform.spec).empty_dir:
+            notes.append("The pods had no volume claims, so no data stays.")
+        elif self._with_data:
             notes.append("Volumes with the reclaimPolicy Retain still have their data. To find them: kubectl get pv")
         else:
             notes.append(f"Volumes and their data stay; to delete them: --data confirm_data={self.platform.spec.name}")

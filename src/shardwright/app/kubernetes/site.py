@@ -186,7 +186,7 @@ class PodSite:
             else:
                 pods, claims, nodes = read_pods(api, spec.name), read_claims(api, spec), lost_nodes(api)
                 cut_off = any(pod.node in nodes or not pod.ready for pod in pods.values())
-            with_data = pods_with_data(spec.name, claims)
+            with_data = pods_with_data(spec.name, claims) or _without_claims(pods)
             if not with_data:
                 return False
             if not (cut_off or silent_pods((*with_data, *pods), pods) or self._has_new_starts(pods.values())):
@@ -261,10 +261,12 @@ class PodSite:
         """See `Site.data`."""
         spec, api = self.session.environment.spec, self.platform.api
         claims = claims_of_pods(api, spec)
-        if not claims:
+        pods = _without_claims(read_pods(api, spec.name)) if pods_of(spec).empty_dir else []
+        if not claims and not pods:
             return "", False
         self.platform.running()  # finds their addresses
-        return f"there are {len(claims)} volume claims, such as {min(claims)}", is_closed(api, spec.name)
+        kind, names = ("volume claims", [*claims]) if claims else ("running pods", pods)
+        return f"there are {len(names)} {kind}, such as {min(names)}", is_closed(api, spec.name)
 
     def may_have_older_data(self) -> bool:
         """See `Site.may_have_older_data`. Static volumes outlive their claims."""
@@ -312,6 +314,11 @@ class PodSite:
         from shardwright.app.kubernetes.power import PodPower  # most runs don't need its imports
 
         return PodPower(self.platform, self.session, self._has_data.get)
+
+
+def _without_claims(pods: Mapping[str, PodState]) -> list[str]:
+    """The pods that may have data, but only in memory."""
+    return [name for name, pod in pods.items() if pod.empty_dir and pod.running and not pod.leaving]
 
 
 def _with_certificates(environment: Environment, request: Request, api: Api) -> Environment:

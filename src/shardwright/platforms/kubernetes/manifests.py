@@ -158,7 +158,7 @@ def _manifests(
     for shard, count in members.items():
         values = {**pod_values, "set": set_name(spec.name, shard), "shard": shard, "members": count}
         made = _made("StatefulSet", set_name(spec.name, shard), "stateful-set", values)
-        yield replace(made, volumes=kube.storage_size)
+        yield replace(made, volumes="" if kube.empty_dir else kube.storage_size)
 
 
 def _policies(cluster: str, kube: KubernetesSpec, common: Mapping[str, Any]) -> Iterator[Manifest]:
@@ -260,6 +260,7 @@ def _pod(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, 
         "pod": kube.pod,
         "resources": kube.resources,
         "storage_class": kube.storage_class,
+        "empty_dir": kube.empty_dir,
         "default_class": not kube.storage_class and kube.export is None,
         "storage_size": kube.storage_size,
         "security": kube.security_context,

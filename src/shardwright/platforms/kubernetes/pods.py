@@ -97,6 +97,7 @@ class PodState:
         oom_kills: the containers that run again after they were killed for lack of memory, and when that was.
         containers: the names of all its containers.
         started: when the container of its server started, as in RFC 3339; empty if that does not run.
+        empty_dir: whether its data directory ends with it.
     """
 
     name: str
@@ -120,6 +121,7 @@ class PodState:
     oom_kills: tuple[tuple[str, str], ...] = ()
     containers: tuple[str, ...] = ()
     started: str = ""
+    empty_dir: bool = False
 
     @property
     def answers(self) -> bool:
@@ -162,6 +164,7 @@ def pod_state(pod: Object) -> PodState:
         stopped=stopped,
         containers=tuple(one.get("name", "") for one in (*(spec.get("initContainers") or ()), *spec["containers"])),
         created=meta.get("creationTimestamp") or "",
+        empty_dir=any(one.get("name") == "data" and "emptyDir" in one for one in spec.get("volumes") or ()),
         started=(state.get("running") or {}).get("startedAt") or "",
         starting=server.get("containerID", "") if "running" in state and not server.get("started") else "",
         ready=readiness.get("status") == "True",

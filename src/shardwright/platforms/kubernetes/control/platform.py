@@ -70,6 +70,7 @@ from shardwright.platforms.kubernetes.control.volumes import (
     mark_claims,
     read_claims,
     refuse_other_mode,
+    refuse_other_storage,
     refuse_second_cluster,
     used_claims,
     with_volume_consent,
@@ -484,13 +485,16 @@ class KubernetesPlatform:
         refuse_stopped(self.api, self.spec.name)
         pods = read_pods(self.api, self.spec.name)
         claims = read_claims(self.api, self.spec)
-        refuse_other_mode(self.spec, claims)
+        refuse_other_mode(
+            self.spec, claims or [f"data-{name}" for name, pod in pods.items() if pod.empty_dir and not pod.leaving]
+        )
+        refuse_other_storage(self.spec, pods, claims)
         refuse_shrinking(self.needs, pods, claims)
         require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
         refuse_image_change(pods.values(), pods_of(self.spec).image, self.allowed)
         refuse_old_engine(self.spec, self.needs, pods.values())
         self._volumes = () if self.unattended else tuple(reconciler_findings(self.api, self.spec.name))
-        if not claims:
+        if not claims and not pods_of(self.spec).empty_dir:
             self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed)
         self._volumes += check_class(self.api, self.spec, self.allowed, claims)
         self._remember_lines(pods.values())
@@ -574,7 +578,8 @@ class KubernetesPlatform:
                 self.api.delete("Pod", name, uid)
                 self._written.append(f"restart Pod {name}: {NEEDS_SENTINEL}")
             self.wait.until_running([*growing], but=growing)
-        self.wait.until_running(rollout.names, checked=bool(rollout.claims), meanwhile=self.while_waiting)
+        has_members = bool(rollout.claims) or any(pod.empty_dir for pod in rollout.pods.values())
+        self.wait.until_running(rollout.names, checked=has_members, meanwhile=self.while_waiting)
         if not rollout.claims and not all(map(has_new_volume, read_claims(self.api, self.spec).values())):
             self.wait.until_running(rollout.names, checked=True)
         try:

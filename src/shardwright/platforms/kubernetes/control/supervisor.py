@@ -82,7 +82,7 @@ class PodSupervisor:
                 lines=lines | outer,
                 named=frozenset((*lines, *self._named(), *([ENDPOINT_TYPE] if outer else []))),
                 reason=reason or stale.get(pod.name, ""),
-                storage_loss=losses.get(pod.name, ""),
+                storage_loss="its pod has no volume claim" if pod.empty_dir else losses.get(pod.name, ""),
             )
         return found
 

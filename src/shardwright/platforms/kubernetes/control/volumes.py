@@ -100,6 +100,26 @@ def refuse_other_mode(spec: ClusterSpec, claims: Collection[str]) -> None:
         )
 
 
+def refuse_other_storage(spec: ClusterSpec, pods: Mapping[str, PodState], claims: Collection[str]) -> None:
+    """Reject a change from claims to none, or back. Kubernetes can't make it, and a change of `persistence` can imply it.
+
+    Raises:
+        PlanError: ``volumes-changed``.
+    """
+    empty_dir = pods_of(spec).empty_dir
+    without_claims = [name for name, pod in pods.items() if pod.empty_dir and not pod.leaving]
+    if empty_dir and claims:
+        text = f"cluster.yml asks for pods without claims, and {spec.name} has some, such as {min(claims)}"
+        raise PlanError("volumes-changed", text, hint="to keep them, set kubernetes.storage.emptyDir: false")
+    if without_claims and not empty_dir:
+        text = f"cluster.yml asks for volume claims, and {min(without_claims)} was made without one"
+        hint = (
+            "turn persistence off, and set kubernetes.storage to {emptyDir: true}; to get claims, make a backup, "
+            "remove the cluster, and restore it"
+        )
+        raise PlanError("volumes-changed", text, hint=hint)
+
+
 def has_new_volume(claim: Object) -> bool:
     """Whether a provisioner made the volume for this claim. It names the volume after the claim's ID."""
     return bool(claim["spec"].get("volumeName") == f"pvc-{claim['metadata']['uid']}")
@@ -195,7 +215,7 @@ def check_class(
         PlanError: ``storage-class-missing``; or the class deletes data, and `allowed` lacks ``deletes-volumes``.
     """
     kube = pods_of(spec)
-    if kube.export is not None or kube.made_class is not None:
+    if kube.empty_dir or kube.export is not None or kube.made_class is not None:
         return ()
     missing = any(f"data-{seat.name}" not in claims for seat in declared_seats(spec))
     unseen = _unseen_claims(api, spec, claims.values())

@@ -217,6 +217,8 @@ class PodWait:
             if not old and not (all_failed and pod.reason in HOPELESS):
                 continue
             others = [n for n in homeless if n != pod.name and n.rpartition("-")[0] == pod.name.rpartition("-")[0]]
+            if pod.empty_dir:
+                others = []
             if old:
                 said[pod.name] = ("", f"is replaced as soon as {others[0]} has a volume" if others else "is replaced")
             if not others or not pod.node:
