@@ -112,8 +112,9 @@ def test_an_empty_place(tmp_path: Path, path: str) -> None:
     ):
         assert state.lends(going.getsockname()[1])
     assert not state.lends(22)
-    most = Path("/proc/sys/kernel/pid_max").read_text(encoding="ascii").strip()
-    assert [(name, kernel.value) for name, kernel in state.kernel] == [("/proc/sys/kernel/pid_max", most)]
+    files = [Path("/proc/sys/kernel/pid_max"), Path("/proc/sys/user/max_user_namespaces")]
+    values = {str(file): file.read_text(encoding="ascii").strip() for file in files if file.exists()}
+    assert {name: kernel.value for name, kernel in state.kernel} == values
     free = shutil.disk_usage(tmp_path).total // 1024
     assert {disk.total for _, disk in state.disks} == {free}
     assert not (tmp_path / "base").exists()
