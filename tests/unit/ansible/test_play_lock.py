@@ -21,6 +21,7 @@ def is_locked(name: str) -> bool:
     """As flock(1) sees it."""
     bases = ("/run", os.environ.get("XDG_RUNTIME_DIR", "/tmp"))
     files = [file for base in bases for file in Path(base).glob(f"shardwright-deploy-{name}.lock")]
+    files = [file for file in files if file.stat().st_uid == os.getuid()]  # another user's run may have left one
     return any(subprocess.run(["flock", "-n", file, "true"], check=False).returncode for file in files)
 
 
