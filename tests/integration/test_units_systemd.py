@@ -203,6 +203,7 @@ def test_the_guard_stops_a_start_that_would_lose_data(running: Running) -> None:
     host, found, client = running
     i = found.instances[0]
     manifest = f"{i.data}/appendonlydir/appendonly.aof.manifest"
+    client.flushall()  # a write that needs no slot: files without any are not worth a manifest
     host.exec(f"systemctl stop {i.service} && mv {manifest} /root/kept")
     try:
         assert host.exec(f"systemctl start {i.service}", check=False, timeout=60).returncode != 0

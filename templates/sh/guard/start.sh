@@ -156,6 +156,7 @@ end() { # PORT
     ! refused_before || check_nodes "$1"
 }
 
+# The way back of a takeover calls this, and talks to the server afterwards.
 handover() { # PORT
     paths "$1"
     read_conf
@@ -166,6 +167,11 @@ handover() { # PORT
         hand_over "$1"
         note_stop
     fi
+    return 0
+}
+
+prepare_stop() { # PORT
+    handover "$1"
     [ "${role-}" != slave ] || dismiss_clients "$address" "$asked" "$pidfile"
     return 0
 }

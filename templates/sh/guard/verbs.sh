@@ -19,7 +19,8 @@ start)
     ready "$2"
     become "$2"
     ;;
-ready | become | allow | handover | prepare) "$verb" "$2" ;;
+ready | become | allow | prepare) "$verb" "$2" ;;
+handover) prepare_stop "$2" ;;
 run)
     shift
     keep_domain
