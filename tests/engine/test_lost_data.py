@@ -73,6 +73,7 @@ def test_an_empty_primary_waits_for_a_replica_that_still_loads_its_data(tmp_path
         made.delete_files(0)
         said = made.start(*range(6))
         assert f"127.0.0.1:{made.first + 3} is loading its data" in said
+        made.settle()  # the old primary loads its copy just as slowly, and answers no client meanwhile
         assert made.lost() == 0
         assert (made.role(0), made.role(3)) == ("slave", "master")
 

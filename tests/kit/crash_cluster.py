@@ -123,7 +123,10 @@ class Cluster:
             return ""
 
     def in_step(self, number: int) -> bool:
-        return bool(self.client(number).info("replication").get("master_link_status", "up") == "up")
+        try:
+            return bool(self.client(number).info("replication").get("master_link_status", "up") == "up")
+        except redis.TimeoutError:  # it is loading its copy
+            return False
 
     def pid(self, number: int) -> int:
         return int(self.client(number).info("server")["process_id"])
