@@ -127,6 +127,7 @@ release() {
     # The mark stays until the append-only file has the copy, too.
     [ "$hold_kind" != empty ] || await_server has_saved || return 0
     rm -f "$unsynced"
+    patience=60 # there is only one try: a second one could count as a failed login
     talk "$address" "$asked" 'ACL DELUSER shardwright:guard'
     wait
 }
