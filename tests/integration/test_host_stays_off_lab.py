@@ -38,7 +38,7 @@ def test_a_cluster_with_a_waiting_primary_and_an_absent_one(lab: Lab, tmp_path: 
 
     def misses_host(client) -> bool:
         peers = client.execute_command("CLUSTER NODES")
-        return all("fail" in peer["flags"] for address, peer in peers.items() if address.startswith(f"{off.address}:"))
+        return all(",fail" in peer["flags"] for address, peer in peers.items() if address.startswith(f"{off.address}:"))
 
     eventually(lambda: all(map(misses_host, running)), "the running servers miss the host")
     refused = project.deploy()
