@@ -263,5 +263,19 @@ def test_a_deploy_does_not_wait_for_sentinels_that_pause_after_a_split_vote(watc
     for port in watched.ports:
         at(port + 20_000).execute_command("SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "127.0.0.1", primary, 1, f"{port:040}")
     watched.kill(primary)
+    # From now on, Valkey's Sentinels find no replica recent enough for a forced failover.
+    replica = at(next(port for port in watched.ports if port != primary))
+    (down_after,) = down_afters(watched)
+    wait_for(lambda: replica.info().get("master_link_down_since_seconds", 0) > down_after / 100, limit=90)
     assert is_proved(done := watched.shardwright("deploy", ".")), done
     assert (watched.primary() != primary, at(watched.primary()).dbsize()) == (True, len(OLD))
+    assert down_afters(watched) == {down_after}
+    assert "down-after" not in str(done), "the guard has set it back, not the deploy"
+
+
+def down_afters(watched: Deployment) -> set[int]:
+    milliseconds = set()
+    for port in watched.ports:
+        (primary,) = at(port + 20_000).sentinel_masters().values()
+        milliseconds.add(primary["down-after-milliseconds"])
+    return milliseconds

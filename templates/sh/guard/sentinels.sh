@@ -70,22 +70,39 @@ follow_successor() {
 promote_best() { # elect|promote
     waits="this server has older data than $best: the Sentinels replace it before it starts${waits:+; $waits}"
     [ "$verdict" = confirmed ] && [ -z "$follow" ] || return 1
-    if [ "$best_heard_at" != - ]; then
-        [ "$waited" -lt 20 ] || force_failover
-    elif [ "$1" = promote ]; then
-        prefer_held "$best" && force_failover
+    if [ "$best_heard_at" = - ]; then
+        [ "$1" = promote ] && prefer_held "$best" && force_failover
+    elif [ "$1" = promote ] || [ "$waited" -ge 20 ]; then
+        sentinels_idle 5000 && force_failover # an election begins within 2 s
     fi
     return 1
 }
 
+sentinels_idle() ( # MILLISECONDS: whether all that name this server have seen it down so long, and none runs a failover
+    secret=$(sentinel_login)
+    for sentinel in $leads; do
+        failover_ended && has s_down && [ "$(value_of s-down-time)" -ge "$1" ] || return 1
+    done
+)
+
 # Only a failover raises the epoch, so that Sentinels which return accept the new primary. Two at once could promote two replicas.
 force_failover() (
     refresh_sentinels "$leads"
-    secret=$(sentinel_login)
-    for sentinel in $leads; do
-        failover_ended && has s_down || return 0
-    done
-    to_sentinel "SENTINEL FAILOVER $primary_name"
+    sentinels_idle 0 || return 0
+    secret=$(sentinel_login) sentinel=${leads##* }
+    failover_ended || return 0
+    down_after=$(value_of down-after-milliseconds) needed=0
+    [ "$best_heard_at" = - ] || needed=$((($(date +%s) - best_heard_at + 10) * 100))
+    if [ "$needed" -le "$down_after" ]; then
+        to_sentinel "SENTINEL FAILOVER $primary_name"
+        return 0
+    fi
+    # A Sentinel passes over replicas whose link broke ten times `down_after` before it saw the primary down. It counts from
+    # its own start, and in Valkey 9 from this command. So it gets a longer `down_after` until it has chosen.
+    trap 'to_sentinel "SENTINEL SET $primary_name down-after-milliseconds $down_after"' EXIT
+    trap exit TERM
+    to_sentinel "SENTINEL SET $primary_name down-after-milliseconds $needed" "SENTINEL FAILOVER $primary_name"
+    nap 1
 )
 
 # Runs beside a held replica. If the Sentinels take that for the primary, as after a power cut during a failover, the others wait for
