@@ -111,4 +111,4 @@ class Disk:
     failed_replicas: tuple[FailedReplica, ...] = ()
 
 
-NOT_LOOKED_AT = Disk(unknown="its disk was not looked at")
+NOT_LOOKED_AT = Disk(unknown="its disk was not checked")

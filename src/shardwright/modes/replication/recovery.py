@@ -155,7 +155,8 @@ def unclear(recoveries: Sequence[Recovery]) -> PlanError | None:
 def described(member: Member) -> str:
     """A member and its copy, in words."""
     if member.unknown:
-        return f"{member.name} can't be looked at: {member.unknown}"
+        state = "could not be checked" if member.running else "is unreachable"
+        return f"{member.name} {state} ({member.unknown})"
     if member.damage:
         return f"{member.name} has damaged files ({member.damage})"
     if member.position is None:

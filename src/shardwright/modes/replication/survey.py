@@ -161,8 +161,7 @@ def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
     if not is_down(answer):
         return replace(member, running=True, unknown=answer.detail, pending=True)
     if disk.unknown:
-        unknown = f"it does not answer, and {disk.unknown}"
-        return replace(member, unknown=unknown, pending=disk.pending, fenced=disk.fenced)
+        return replace(member, unknown=disk.unknown, pending=disk.pending, fenced=disk.fenced)
     if disk.running and not disk.waiting and answer.reason not in NO_SERVER:
         return replace(member, unknown="it runs, but does not answer")
     return replace(member, damage=disk.damage, crashed=disk.crashed, loaded=disk.start, waiting=disk.waiting)
