@@ -33,14 +33,6 @@ def test_a_cluster_with_a_waiting_primary_and_an_absent_one(lab: Lab, tmp_path: 
     save_and_cut_power(project, 2, off)
 
     eventually(lambda: "the guard keeps" in project.type("shardwright status cache.yml").out, "status says why")
-    # For one node timeout after their start, servers take the absent primary for healthy.
-    running = [server.client for server in project.servers[:3]]
-
-    def misses_host(client) -> bool:
-        peers = client.execute_command("CLUSTER NODES")
-        return all(",fail" in peer["flags"] for address, peer in peers.items() if address.startswith(f"{off.address}:"))
-
-    eventually(lambda: all(map(misses_host, running)), "the running servers miss the host")
     refused = project.deploy()
     assert (refused.code, "to promote" in refused.out, " and start " in refused.out) == (3, True, True), refused
     assert project.type(WITH_CONSENT).code == 3

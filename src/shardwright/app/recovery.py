@@ -218,16 +218,14 @@ def rescue(session: Session, obstacle: ShardwrightError, before_change: Callable
     if not recoveries:
         return False
     before_change(session)
+    names = {recovery.shard.name for recovery in recoveries}
     due = recoveries
     if stopped := [recovery for recovery in recoveries if _has_stopped_leader(recovery)]:
         with _noting_failure(obstacle):
             leaders = _start_leaders(session, stopped)
             obstacle.context["started, so that their shards are served"] = listed(leaders)
-        # The other shards keep their survey: a server that has just started lists even dead peers as healthy.
-        due = [recovery for recovery in recoveries if not _has_stopped_leader(recovery)]
-        if _successors(stopped):
-            names = {recovery.shard.name for recovery in stopped}
-            due += [recovery for recovery in survey(session) if recovery.shard.name in names]
+        if _successors(recoveries):
+            due = [recovery for recovery in survey(session) if recovery.shard.name in names]
     if due := [recovery for recovery in due if _can_promote(session, recovery)]:
         promote(session, due)
         obstacle.context["promoted, so that their shards are served"] = listed(_successors(due))

@@ -53,6 +53,17 @@ def parse_settings(reply: Reply) -> dict[str, str]:
     return dict(zip(texts[::2], texts[1::2], strict=False))
 
 
+def inbound_peers(reply: Reply) -> frozenset[str] | None:
+    """The IDs of the nodes that have a link to the server, from CLUSTER LINKS; None if it has refused that command."""
+    if not isinstance(reply, list):
+        return None
+    peers = set()
+    for link in reply:
+        if isinstance(link, list) and link[:3] == [b"direction", b"from", b"node"]:
+            peers.add(text_of(link[3]))
+    return frozenset(peers)
+
+
 def product_of(info: Mapping[str, str]) -> tuple[str, str]:
     """Return product and version, from the server section of INFO. Valkey reports a Redis version too; ignore that."""
     if "valkey_version" in info:

@@ -48,6 +48,17 @@ class _NodeList:
         """The line of the primary whose data the server has."""
         return self.lines.get(self.myself.primary_id or self.myself.id, self.myself)
 
+    def reaches(self, node_id: NodeId) -> bool:
+        """Whether the server runs, and has a working link to this node."""
+        line = self.lines.get(node_id)
+        if self.answer is None or line is None:
+            return False
+        # For one node timeout after its start, a server lists a host that is off as healthy and connected.
+        inbound_peers = self.answer.inbound_peers
+        if inbound_peers is not None and node_id not in inbound_peers:
+            return False
+        return line.linked and bool(line.address) and line.health is Health.OK
+
 
 def survey_shards(
     answers: Mapping[Seat, ServerAnswer | Silence],
@@ -131,10 +142,9 @@ class _Cluster:
     def is_up(self, node_id: NodeId) -> bool:
         """Whether the node answers us, or any member that does has a working link to it."""
         for seat, nodes in self.lists.items():
-            line = nodes.lines.get(node_id)
             if nodes.myself.id == node_id and self.members[seat].running:
                 return True
-            if nodes.answer is not None and line and line.linked and line.address and line.health is Health.OK:
+            if nodes.reaches(node_id):
                 return True
         return False
 

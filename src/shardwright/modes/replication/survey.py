@@ -37,6 +37,7 @@ class ServerAnswer:
         uptime: seconds since its start.
         nodes: in a cluster, its reply to CLUSTER NODES.
         replicated: bytes that it has received from primaries since its start.
+        inbound_peers: in a cluster, the IDs of the nodes that have a link to it; None if it does not tell.
     """
 
     position: Position
@@ -49,6 +50,7 @@ class ServerAnswer:
     uptime: float = 0.0
     nodes: str = ""
     replicated: int = 0
+    inbound_peers: frozenset[str] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,7 @@ from shardwright.modes.cluster.parsing import parse_nodes
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.ports import Answer, Clock, Command, Transport
-from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
+from shardwright.server.replies import Unreadable, inbound_peers, number, parse_fields, parse_settings, text_of
 from shardwright.waiting import Wait
 
 AGAIN = 6.0
@@ -187,9 +187,8 @@ def _candidate(answer: Answer) -> _Candidate:
 
 def _lacks_link_from(peer: NodeId, answer: Answer) -> bool:
     """Whether a reply to CLUSTER LINKS shows that `peer` has no link to the node. False if there is no such reply."""
-    if isinstance(answer, Silence) or not isinstance(links := answer[0], list):
-        return False
-    return not any(isinstance(link, list) and b"from" in link and peer.encode() in link for link in links)
+    peers = None if isinstance(answer, Silence) else inbound_peers(answer[0])
+    return peers is not None and peer not in peers
 
 
 def _unlinked(answer: Answer, wanted: Iterable[NodeId]) -> str:

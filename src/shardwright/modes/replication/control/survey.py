@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from shardwright.model.disk import NOT_LOOKED_AT, Disk, Position
 from shardwright.model.seat import Seat
@@ -12,7 +13,15 @@ from shardwright.modes.replication.survey import ReadDisks, ServerAnswer, is_dow
 from shardwright.ports import Transport
 from shardwright.server.error_replies import silence_reason
 from shardwright.server.load import ServerLoad
-from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, printable, text_of
+from shardwright.server.replies import (
+    Unreadable,
+    inbound_peers,
+    number,
+    parse_fields,
+    parse_settings,
+    printable,
+    text_of,
+)
 
 TIMEOUT = 5.0
 
@@ -29,7 +38,7 @@ def look_at_copies(
     seats: Iterable[Seat], transport: Transport, read_disks: ReadDisks, *, now: float, sharded: bool
 ) -> tuple[dict[Seat, ServerAnswer | Silence], dict[Seat, Disk]]:
     """What the server and the disk of each seat say. `now` is our time, in seconds since 1970."""
-    questions = (*_QUESTIONS, ("CLUSTER", "NODES")) if sharded else _QUESTIONS
+    questions = (*_QUESTIONS, ("CLUSTER", "NODES"), ("CLUSTER", "LINKS")) if sharded else _QUESTIONS
     replies = transport.ask(dict.fromkeys(seats, questions), timeout=TIMEOUT)
     answers = {seat: _answer(seat, reply, now) for seat, reply in sorted(replies.items())}
     disks = read_disks([seat for seat, answer in answers.items() if is_down(answer)])
@@ -49,12 +58,15 @@ def _answer(seat: Seat, replies: Sequence[Reply] | Silence, now: float) -> Serve
         info = parse_fields(text_of(replies[0]))
         if info.get("loading") == "1":
             return Silence(seat, "loading", "it is loading its data")
-        return _parsed(info, parse_settings(replies[1]), "".join(map(text_of, replies[2:])), now)
+        answer = _parsed(info, parse_settings(replies[1]), now)
+        if len(replies) == len(_QUESTIONS):
+            return answer
+        return replace(answer, nodes=text_of(replies[2]), inbound_peers=inbound_peers(replies[3]))
     except Unreadable as error:
         return Silence(seat, silence_reason(str(error)), printable(str(error)))
 
 
-def _parsed(info: Mapping[str, str], settings: Mapping[str, str], nodes: str, now: float) -> ServerAnswer:
+def _parsed(info: Mapping[str, str], settings: Mapping[str, str], now: float) -> ServerAnswer:
     replica = info.get("role") == "slave"
     linked = replica and info.get("master_link_status") == "up"
     age = info.get("master_last_io_seconds_ago" if linked else "master_link_down_since_seconds", "")
@@ -79,6 +91,5 @@ def _parsed(info: Mapping[str, str], settings: Mapping[str, str], nodes: str, no
         aof_enabled=info.get("aof_enabled") == "1",
         clock=number(info, "server_time_usec") / 1e6,
         uptime=number(info, "uptime_in_seconds"),
-        nodes=nodes,
         replicated=number(info, "total_net_repl_input_bytes"),
     )
