@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import json
 import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,6 +22,8 @@ from tests.kit.certificates import openssl, served_certificate
 from tests.kit.clients import JOB_QUEUES
 from tests.kit.environments import CANARY
 from tests.kit.ports import block
+from tests.kit.releases import release_or_skip
+from tests.kit.waiting import wait_for
 from tests.kit.workers import JobQueue, job_queue
 from tests.released.record import check_out
 
@@ -43,6 +47,7 @@ class Application(Deployment):
     """A deployment, and the queues that use it."""
 
     queues: list[JobQueue]
+    connections: tuple[dict[str, object], ...]
 
     def succeed(self, verb: str, *words: str) -> str:
         result = self.shardwright(verb, ".", *words, timeout=600)
@@ -66,8 +71,8 @@ class Application(Deployment):
 )
 def app(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Application]:
     engine, _, tls = request.param.partition("-")
-    if engine == "redis" and not Path("/usr/bin/redis-server").exists():
-        pytest.skip("the package redis-server is missing, and the deploy would install it on this machine")
+    if engine == "redis":
+        engine = f"{{product: redis, program: {release_or_skip('redis', '8.8')}}}"
     directory = tmp_path_factory.mktemp("w")
     with block(10) as ports, ExitStack() as stack:
         app = Application(directory, ports[:3])
@@ -83,10 +88,11 @@ def app(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
             by_proxy["ca"] = str(directory / by_proxy["ca"])
             app.ssl = {"ssl": True, "ssl_ca_certs": by_proxy["ca"]}
         by_sentinels = by_proxy | {"client": "sentinel", "client_urls": [one["url"] for one in by_proxy["servers"]]}
+        app.connections = (by_proxy, by_sentinels)
         app.queues = [
             stack.enter_context(job_queue(library, connection, directory / f"{library}-{connection['client']}"))
             for library in JOB_QUEUES
-            for connection in (by_proxy, by_sentinels)
+            for connection in app.connections
         ]
         app.await_jobs()
         yield app
@@ -108,6 +114,35 @@ def test_workers_follow_the_primary_to_the_new_server(app: Application) -> None:
     app.succeed("apply", "--primary", f"here:{app.ports[-1]}")
     server = app.at(app.ports[0] + PROXY_OFFSET).info()
     assert (server["tcp_port"], server["sync_full"]) == (app.ports[-1], 0)
+    app.await_jobs()
+
+
+def freeze_with_a_job(queue: JobQueue, app: Application) -> None:
+    """Stop a worker that waits for a job. The server then pops the next one for it."""
+    primary, worker = app.at(app.primary()), queue.processes[0]
+    worker.send_signal(signal.SIGSTOP)
+    wait_for(lambda: primary.llen(queue.directory.name) > 1, "later jobs wait")
+
+
+@pytest.mark.long
+def test_celery_with_the_advised_option_keeps_the_job_that_it_is_fetching(app: Application) -> None:
+    with ExitStack() as stack, ThreadPoolExecutor() as pool:
+        queues = [
+            stack.enter_context(job_queue("celery", one | {"retries": True}, app.directory / f"retry-{one['client']}"))
+            for one in app.connections
+        ]
+        for queue in queues:
+            queue.await_jobs()
+            freeze_with_a_job(queue, app)
+        old_port = app.primary()
+        old_primary, new_port = app.at(old_port), min({*app.ports} - {old_port})
+        failover = pool.submit(app.succeed, "apply", "--primary", f"here:{new_port}")
+        wait_for(lambda: "3600" in old_primary.config_get("repl-ping-replica-period").values(), "the pause", limit=120)
+        for queue in queues:
+            queue.processes[0].send_signal(signal.SIGCONT)
+        failover.result()
+        for queue in queues:
+            queue.await_jobs(lossless=True)
     app.await_jobs()
 
 
