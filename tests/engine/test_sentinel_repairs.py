@@ -13,6 +13,7 @@ import pytest
 import redis
 from tests.kit.environments import logs_in
 from tests.kit.fake_cluster.transport import Killed
+from tests.kit.ports import block
 from tests.kit.releases import releases
 from tests.kit.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine_in
 from tests.kit.waiting import wait_for
@@ -65,6 +66,24 @@ def test_a_deadlock_without_a_primary_is_ended(machine: Machine) -> None:
     machine.at(machine.primary()).replicaof("127.0.0.1", machine.ports[-1] + 1)
     assert " the primary\n" in machine.deploy()["steps"]
     assert_whole(machine)
+
+
+@pytest.mark.long
+@releases("valkey-9.1")
+def test_a_new_server_takes_the_place_of_the_primary_only_if_that_is_down(machine: Machine) -> None:
+    form(machine)
+    primary = machine.primary()
+    with block(1) as new_ports:
+        machine.ports = sorted({*machine.ports, *new_ports} - {primary})
+        mode = machine.environment.mode
+        seats = (*mode.topology.all_servers, *mode.topology.all_sentinels)
+        new = [seat.name for seat in seats if f":{new_ports[0]}" in seat.name]
+        with machine.context() as given:
+            context = replace(given, supervisor=None)
+            with pytest.raises(PlanError, match="primary-foreign"):
+                mode.growth_hazards(context, new)
+            machine.kill(primary)
+            assert mode.growth_hazards(context, new) == ()
 
 
 @releases("redis-7.0", long=("valkey-9.1",))

@@ -67,6 +67,33 @@ def test_the_revert_of_a_growth_is_refused_first_with_the_way_to_shrink(edited):
     assert edited.edit(document(THREE_SHARDS, back)) == set()
 
 
+def test_a_growth_asks_for_its_consents_before_it_installs_a_server(edited):
+    edited.begin(THREE_SHARDS)
+    grown = document(THREE_SHARDS, {"hosts.0.instances": 7, "shards": 7, "settings.tcp-backlog": 100})
+    assert reasons(edited.attempt(grown)) == {"hazard-not-allowed", "moves-most-slots", "restarts-without-replica"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("good", "growth", "hazard"),
+    [
+        (THREE_SHARDS, {"hosts.0.instances": 7, "shards": 7}, "moves-most-slots"),
+        (THREE_SHARDS, {"hosts.0.instances": 6, "replicas": 1, "settings.tcp-backlog": 100}, ""),
+        (ALONE, {"mode": "sentinel", "hosts.0.instances": 3, "settings.tcp-backlog": 100}, ""),
+        (
+            ALONE,
+            {"mode": "sentinel", "hosts.0.instances": 3, "settings.tcp-backlog": 100}
+            | {"settings.min-replicas-to-write": 2},
+            "pauses-writes",
+        ),
+    ],
+    ids=["shards", "replicas", "sentinels", "all-replicas-needed"],
+)
+def test_a_growth_needs_only_the_consents_that_it_asks_for_first(edited, good, growth, hazard):
+    edited.begin(good)
+    assert edited.edit(document(good, growth)) == ({"hazard-not-allowed", hazard} if hazard else set())
+
+
 def test_the_disk_of_a_namesake_is_neither_started_nor_deleted(edited):
     edited.begin(THREE_SHARDS)
     edited.stop()

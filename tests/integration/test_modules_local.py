@@ -289,7 +289,8 @@ def test_indexes_outside_the_keys_are_not_lost_without_consent(deployment: Deplo
     deployment.write(search)
     for verb in ("deploy", "plan"):
         assert "loses-indexes" in failed(deployment.run(verb), "hazard-not-allowed")
-    assert deployment.servers[3].dbsize() == 0
+    with pytest.raises(redis.ConnectionError):
+        deployment.servers[3].ping()
     deployment.deploy(search, options=("--allow", "loses-indexes"))
     assert deployment.each_key("GET") == {"1"}
 
@@ -324,6 +325,7 @@ def test_time_series_learn_the_shards_and_lose_no_rules_without_consent(deployme
     deployment.write(series)
     for verb in ("deploy", "plan"):
         assert "TS.CREATERULE" in failed(deployment.run(verb), "hazard-not-allowed")
-    assert deployment.servers[4].dbsize() == 0
+    with pytest.raises(redis.ConnectionError):
+        deployment.servers[4].ping()
     deployment.deploy(series, options=("--allow", "loses-indexes"))
     assert deployment.each_key("TIMESERIES.GET") == {2}

@@ -18,10 +18,12 @@ _NOT_STARTED = ("nodes-silent", "pods-missing")
 _LASTING = frozenset(
     {
         "belongs-to-another-cluster",
+        "index-not-movable",
         "primary-foreign",
         "primary-single",
         "primary-unknown",
         "restart-deletes-keys",
+        "sync-lacks-memory",
         "target-lacks-memory",
     }
 )
@@ -84,11 +86,15 @@ def check_plan(session: Session, supervisor: Supervisor | None, *, knows_options
         session.find_servers()
         with session.context() as context:
             restart = context.restart and knows_options
-            servers = session.mode.preview_plan(replace(context, supervisor=supervisor, restart=restart, deep=False))
+            expected = replace(context, supervisor=supervisor, restart=restart, deep=False)
+            if new := session.site.new_processes():
+                hazards = session.mode.growth_hazards(expected, new)
+            else:
+                hazards = session.mode.preview_plan(expected).made.hazards
     except ShardwrightError as error:
         if error.code in _LASTING and not error.may_pass:
             raise
         return
-    refusal = missing_consent(servers.made.hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
+    refusal = missing_consent(hazards, (*session.request.allow, *_OF_INCIDENTS), "the plan")
     if refusal is not None and knows_options:
         raise refusal

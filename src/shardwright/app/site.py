@@ -42,8 +42,11 @@ class Site(Protocol):
     def expected_supervisor(self) -> Supervisor | None:
         """What tells now which servers will need a restart after `prepare`.
 
-        None if there is nothing to plan before that: it changes nothing, or has to start servers.
+        None if there is nothing to plan before that: it changes nothing, or has to start servers that have run before.
         """
+
+    def new_processes(self) -> Collection[str]:
+        """The names of the seats on which `prepare` starts a process for the first time."""
 
     def needs_survey(self) -> bool:
         """Whether the deployment may have data, and a server is down or keeps files aside. As of the last look."""

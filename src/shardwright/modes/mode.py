@@ -163,6 +163,12 @@ class Mode(Protocol):
             PlanError: there is no safe plan.
         """
 
+    def growth_hazards(self, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
+        """The hazards that the plan will have once the processes with the names in `new` run. Changes nothing.
+
+        Empty if a member is down: its repair must not wait for a guess. Raises the errors of `preview_plan`.
+        """
+
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """Reject a saved plan that no longer matches the running servers. Changes nothing.
 

@@ -61,6 +61,7 @@ from shardwright.platforms.hosts.state.left_data import empty_start
 from shardwright.platforms.hosts.state.older_engines import host_engine, older_engines
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
+from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.ports import Fault
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import HostSpec
@@ -318,13 +319,28 @@ class HostSite(RunHosts):
     def expected_supervisor(self) -> HostsSupervisor | None:
         """See `Site.expected_supervisor`."""
         hosts = self._observed()
+        new = self.new_processes()
+        running: list[bool] = []
         for _, blueprint, state in hosts:
-            if not all(is_running(one, state, blueprint.manager) for one in blueprint.instances):
-                return None
+            installed = [one for one in blueprint.instances if one.spoken_to.name not in new]
+            running += [is_running(one, state, blueprint.manager) for one in installed]
+        if not running or not all(running):
+            return None
         if not any(host.wanted().changes for host in self.included):
             return None
         later = tuple(ObservedHost(spec, wanted, with_coming_program(wanted, state)) for spec, wanted, state in hosts)
         return HostsSupervisor(self._shell, lambda: later)
+
+    def new_processes(self) -> set[str]:
+        """See `Site.new_processes`."""
+        names = set()
+        for _, blueprint, state in self._observed():
+            in_use = (*instances_with_data(blueprint, state), *awaiting_takeover(blueprint, state))
+            for instance in blueprint.instances:
+                is_installed = state.path(instance.config).kind == "file"
+                if not (is_installed or instance in in_use or is_running(instance, state, blueprint.manager)):
+                    names.add(instance.spoken_to.name)
+        return names
 
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`."""

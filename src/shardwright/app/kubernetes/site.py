@@ -25,7 +25,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.key_record import read_record
 from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.plan import Hazard
-from shardwright.model.process import server_of
+from shardwright.model.process import beside, server_of
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
@@ -44,7 +44,7 @@ from shardwright.platforms.kubernetes.control.volumes import has_new_volume, rea
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
-from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
@@ -167,15 +167,33 @@ class PodSite:
         return running
 
     def expected_supervisor(self) -> Supervisor | None:
-        """See `Site.expected_supervisor`.
-
-        The reconciler goes on, so that a consent which nobody gives holds up no repair. And with `expose`, the plan
-        needs addresses that only `prepare` gets.
-        """
-        platform = self.platform
-        if self._rollout is None or not self._unchanged or platform.unattended or pods_of(platform.spec).expose:
+        """See `Site.expected_supervisor`."""
+        platform, rollout = self.platform, self._rollout
+        if rollout is None or not self._unchanged:
             return None
-        return platform.supervisor_after(self._rollout)
+        new = self._new_seats(rollout)
+        growing_sets = tuple(set_name(platform.spec.name, seat.shard) for seat in new)
+        for change in rollout.changes:
+            if change.manifest.name.startswith(growing_sets):
+                continue
+            # The plan needs the outer addresses of running pods, and only `prepare` gets new ones.
+            if change.manifest.exposes and not change.fields:
+                return None
+            # A consent that nobody gives must not keep the reconciler from replacing a deleted object.
+            if platform.unattended and not change.fields:
+                return None
+        return platform.supervisor_after(rollout, [seat.name for seat in new])
+
+    def new_processes(self) -> set[str]:
+        """See `Site.new_processes`."""
+        names = set()
+        for seat in self._new_seats(self._rollout) if self._rollout is not None else ():
+            names |= {seat.name, *(beside(seat, process.name).name for process in self.platform.processes[1:])}
+        return names
+
+    def _new_seats(self, rollout: Rollout) -> list[Seat]:
+        used = {*rollout.pods, *pods_with_data(self.platform.spec.name, rollout.claims)}
+        return [seat for seat in declared_seats(self.platform.spec) if seat.name not in used]
 
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`. It asks only if no inspection is current, or to find the servers' addresses."""

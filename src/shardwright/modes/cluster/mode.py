@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from shardwright.model.plan import Hazard
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -85,6 +86,12 @@ class ClusterMode:
 
         require_apart(self.topology)
         return preview_plan(self._reached(context), context)
+
+    def growth_hazards(self, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
+        """See `Mode.growth_hazards`."""
+        from shardwright.modes.cluster.control.growth import growth_hazards
+
+        return growth_hazards(self._reached(context), context, new)
 
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.fit`."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlacedServer, Placement
+from shardwright.model.plan import Hazard
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -93,6 +94,12 @@ class SentinelMode:
         from shardwright.modes.sentinel.control.run import preview_plan
 
         return preview_plan(self._reached(context), context)
+
+    def growth_hazards(self, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
+        """See `Mode.growth_hazards`."""
+        from shardwright.modes.sentinel.control.growth import growth_hazards
+
+        return growth_hazards(self._reached(context), context, new)
 
     def check_saved_plan(self, context: RunContext, saved: SavedPlan) -> None:
         """See `Mode.check_saved_plan`."""

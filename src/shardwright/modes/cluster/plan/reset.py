@@ -76,10 +76,10 @@ def _recopy_hazards(replica: Seat, state: ClusterState) -> Iterator[Hazard]:
 def after_resets(state: ClusterState, emptied: Collection[Seat]) -> ClusterState:
     """The state after these nodes are reset: each is alone and empty, and has a new ID."""
     views = {**state.views, **state.resting}
-    return with_views(state, {seat: _fresh(views[seat]) for seat in emptied})
+    return with_views(state, {seat: view_after_reset(views[seat]) for seat in emptied})
 
 
-def _fresh(view: NodeView) -> NodeView:
+def view_after_reset(view: NodeView) -> NodeView:
     """The view of a server after its reset. A replica loses its functions, a primary keeps them."""
     name, load = NodeId(f"{view.seat} after its reset"), view.load
     myself = replace(

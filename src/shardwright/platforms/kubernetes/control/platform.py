@@ -366,11 +366,12 @@ class KubernetesPlatform:
             lines += self._unplanned_restarts(rollout)
         return *self.unready(), PlaceForecast(self.api.namespace, (*lines, *self._policies.deletions))
 
-    def supervisor_after(self, rollout: Rollout) -> Supervisor | None:
-        """One that counts on these changes. None if there are none, or if pods are still to start."""
+    def supervisor_after(self, rollout: Rollout, new: Collection[str]) -> Supervisor | None:
+        """One that counts on these changes. None if there are none, or if other pods than the `new` ones are to start."""
         pods = rollout.pods.values()
-        all_run = rollout.pods.keys() >= {*self._pod_names} and all(pod.ready and not pod.leaving for pod in pods)
-        if not rollout.changes or not all_run or rollout.lost or rollout.surplus:
+        expected = {*self._pod_names, *rollout.surplus} - {*new}
+        all_run = rollout.pods.keys() >= expected and all(pod.ready and not pod.leaving for pod in pods)
+        if not rollout.changes or not pods or not all_run or rollout.lost:
             return None
         coming = coming_restarts(self.api, self.spec, self.needs, rollout.changes, pods)
         return replace(self, _coming=coming).supervisor

@@ -1,0 +1,82 @@
+"""`growth_hazards`: the hazards of a deploy that adds servers, found before these are installed. Read-only.
+
+The plan is made as if the new servers ran already, each empty and alone. They count as using no memory, so this finds no
+hazard that the real plan lacks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from shardwright.model.plan import Hazard
+from shardwright.model.seat import Seat
+from shardwright.modes.cluster.control.move_hazards import with_move_hazards
+from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.read_restart_needs import restart_needs
+from shardwright.modes.cluster.election_times import node_timeout
+from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
+from shardwright.modes.cluster.merge_views import merge_views
+from shardwright.modes.cluster.observation import Health, NodeView, Observation
+from shardwright.modes.cluster.plan import plan
+from shardwright.modes.cluster.plan.reset import view_after_reset
+from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.modes.run_context import RunContext
+from shardwright.server.load import ServerLoad
+from shardwright.waiting import Wait
+
+
+def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
+    """See `Mode.growth_hazards`."""
+    rotation = context.rotation
+    if rotation is not None and rotation.security.closed:
+        logins = rotation.survey([seat for seat in (*topology.nodes, *topology.spares) if seat.name not in new])
+        context = replace(context, transport=rotation.transport_with_working_logins(logins), closing=logins.open)
+    state = _state_without_losses(topology, context, new)
+    if state is None:
+        return ()
+    topology, needs = restart_needs(topology, state, context.supervisor, context.transport)
+
+    example = next(iter(state.views.values()))
+    views, silences = {**state.views, **state.resting}, {}
+    for seat, silence in {**state.silences, **state.absent}.items():
+        if seat.name in new:
+            views[seat] = _new_view(seat, example, topology)
+        else:
+            silences[seat] = silence
+    observation = Observation(views, silences)
+    topology = keep_observed_shards(topology, merge_views(observation, topology.spares))
+    state = merge_views(observation, topology.spares)
+
+    growth = plan(topology, needs.add(topology, state) if context.restarts else state)
+    growth = with_move_hazards(growth, topology, state, context.transport, context.progress)
+    return with_buffer_hazards(growth, state.views, state.data_of, topology.settings, context).hazards
+
+
+def _state_without_losses(topology: Topology, context: RunContext, new: Collection[str]) -> ClusterState | None:
+    """The state; None if a member is down.
+
+    A member that `cluster.yml` no longer names may have died a moment ago. The others need time to notice that.
+    """
+    wait = Wait(context.clock, 2 * node_timeout(topology), 1.0, progress=context.progress, phase="answers")
+    for _ in wait:
+        state = read_state(topology, context.transport)
+        if not state.nodes or any(seat.name not in new for seat in state.silences):
+            return None
+        vacant = {(silence.address, silence.port) for silence in (*state.silences.values(), *state.absent.values())}
+        for stranger in state.strangers:
+            if stranger.dead or stranger.health is not Health.OK or (stranger.address, stranger.port) in vacant:
+                return None
+        if not state.strangers or topology.inventory_addresses is not None:  # see `vanished_hazards`
+            break
+        wait.tell(f"whether {state.strangers[0].address} is down: cluster.yml does not name it")
+    return state
+
+
+def _new_view(seat: Seat, example: NodeView, topology: Topology) -> NodeView:
+    """What a new server will report. It has the engine of `example`, and no process yet."""
+    view = view_after_reset(replace(example, seat=seat, address=seat.name, libraries=0, functions={}))
+    settings = {**example.settings, **dict(topology.live), **dict(topology.settings)}
+    return replace(view, settings=settings, memory_used=0, load=ServerLoad(), offset=0, run_id="", pid=0)

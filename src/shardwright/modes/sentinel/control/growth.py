@@ -1,0 +1,84 @@
+"""`growth_hazards`: the hazards of a deploy that adds servers, found before these are installed. Read-only.
+
+The plan is made as if they ran already: each new server as an empty replica, each new Sentinel without a primary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from shardwright.model.plan import Hazard
+from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.sentinel.control import sentinel_passwords
+from shardwright.modes.sentinel.control.observe import observe
+from shardwright.modes.sentinel.control.read_restart_needs import restart_needs
+from shardwright.modes.sentinel.plan import plan
+from shardwright.modes.sentinel.state import SentinelView, ServerView, State
+from shardwright.modes.sentinel.topology import Topology
+from shardwright.waiting import Wait
+
+
+def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
+    """See `Mode.growth_hazards`."""
+    context = sentinel_passwords.forecast(topology, context).context
+    state = _state_with_primary(topology, context)
+    if state is None:
+        return ()
+    topology, state, needs = restart_needs(topology, state, context)
+    if not state.servers:
+        return ()
+    if context.restarts:
+        state = needs.add(topology, state)
+
+    example = next(iter(state.servers.values()))
+    servers, sentinels, silences = dict(state.servers), dict(state.sentinels), {}
+    for seat, silence in state.silences.items():
+        if seat.name not in new:
+            silences[seat] = silence
+        elif seat in topology.all_servers:
+            servers[seat] = _new_view(seat.name, example, topology)
+        else:
+            sentinels[seat] = SentinelView(tilt=False, names=frozenset(), watch=None)
+    growth = plan(topology, replace(state, servers=servers, sentinels=sentinels, silences=silences))
+    return with_buffer_hazards(growth, servers, lambda _: topology.name, topology.settings, context).hazards
+
+
+def _state_with_primary(topology: Topology, context: RunContext) -> State | None:
+    """The state; None if the primary is down.
+
+    A primary that `cluster.yml` no longer names may have died a moment ago. The Sentinels need time to notice that.
+    """
+    down_after = int(dict(topology.options).get("down-after-milliseconds", "0")) / 1000
+    wait = Wait(context.clock, 2 * down_after, 1.0, progress=context.progress, phase="answers")
+    for _ in wait:
+        state = observe(topology, context.transport)
+        vacant = {(silence.address, silence.port) for silence in state.silences.values()}
+        if any(watch.doubts or watch.primary in vacant for watch in state.watches.values()):
+            return None
+        followed = {view.primary for view in state.servers.values() if view.primary is not None}
+        if followed <= {view.at for view in state.servers.values()}:
+            break
+        if topology.inventory_addresses is not None:  # see `vanished_hazards`
+            break
+        if not all(view.primary_link_up for view in state.servers.values()):
+            return None
+        wait.tell("whether the primary is down: cluster.yml does not name it")
+    return state
+
+
+def _new_view(name: str, example: ServerView, topology: Topology) -> ServerView:
+    """What a new server will report before its first copy. It has the engine and the primary of `example`."""
+    return ServerView(
+        at=(name, example.port),
+        primary=example.primary or example.at,
+        loading=False,
+        primary_link_up=False,
+        offset=0,
+        keys=0,
+        memory=0,
+        product=example.product,
+        version=example.version,
+        settings={**example.settings, **dict(topology.settings), **dict(topology.live)},
+    )
