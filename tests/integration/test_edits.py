@@ -38,6 +38,16 @@ def test_a_host_is_renamed(edited):
     assert edited.edit(ALONE) == set()
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("change", "code"), [({"port": 1}, "ports-moved"), ({"paths.data": "./base/one"}, "data-path-changed")]
+)
+def test_a_renamed_host_does_not_start_empty_beside_its_data(edited, change, code):
+    edited.begin(ALONE)
+    edited.stop()
+    assert edited.edit(document(ALONE, change, {"hosts.0.name": "here.fra"})) == {code}
+
+
 def test_all_reasons_come_at_once(edited):
     edited.begin(ALONE)
     moved = document(ALONE, {"paths.run": "./base/other", "security.password": env("B")})
