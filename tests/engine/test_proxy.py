@@ -94,6 +94,17 @@ def test_a_pause_of_the_primary_and_most_sentinels_closes_no_client(proxy: Proxy
     wait_for(lambda: proxy.leads_to() == proxy.machine.primary())
 
 
+def test_a_client_that_comes_back_at_once_waits_for_the_next_primary(proxy: Proxy) -> None:
+    port = proxy.machine.primary()
+    primary = proxy.machine.at(port)
+    with proxy.client() as client:
+        primary.replicaof("127.0.0.1", min({*proxy.machine.ports} - {port}))
+        with pytest.raises(redis.ConnectionError):
+            wait_for(lambda: not client.ping(), "the proxy closes the client")
+    primary.replicaof("no", "one")
+    assert proxy.leads_to() == port
+
+
 def test_during_reloads_old_clients_stay_and_new_ones_reach_only_the_primary(proxy: Proxy) -> None:
     reached = []
     with proxy.client() as client, repeating(lambda: reached.append(proxy.leads_to()), pause=0.01, limit=60):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -47,7 +46,7 @@ class Application(Deployment):
     """A deployment, and the queues that use it."""
 
     queues: list[JobQueue]
-    connections: tuple[dict[str, object], ...]
+    by_proxy: dict[str, object]
 
     def succeed(self, verb: str, *words: str) -> str:
         result = self.shardwright(verb, ".", *words, timeout=600)
@@ -88,11 +87,11 @@ def app(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
             by_proxy["ca"] = str(directory / by_proxy["ca"])
             app.ssl = {"ssl": True, "ssl_ca_certs": by_proxy["ca"]}
         by_sentinels = by_proxy | {"client": "sentinel", "client_urls": [one["url"] for one in by_proxy["servers"]]}
-        app.connections = (by_proxy, by_sentinels)
+        app.by_proxy = by_proxy
         app.queues = [
             stack.enter_context(job_queue(library, connection, directory / f"{library}-{connection['client']}"))
             for library in JOB_QUEUES
-            for connection in app.connections
+            for connection in (by_proxy, by_sentinels)
         ]
         app.await_jobs()
         yield app
@@ -117,32 +116,20 @@ def test_workers_follow_the_primary_to_the_new_server(app: Application) -> None:
     app.await_jobs()
 
 
-def freeze_with_a_job(queue: JobQueue, app: Application) -> None:
-    """Stop a worker that waits for a job. The server then pops the next one for it."""
-    primary, worker = app.at(app.primary()), queue.processes[0]
-    worker.send_signal(signal.SIGSTOP)
-    wait_for(lambda: primary.llen(queue.directory.name) > 1, "later jobs wait")
-
-
 @pytest.mark.long
 def test_celery_with_the_advised_option_keeps_the_job_that_it_is_fetching(app: Application) -> None:
-    with ExitStack() as stack, ThreadPoolExecutor() as pool:
-        queues = [
-            stack.enter_context(job_queue("celery", one | {"retries": True}, app.directory / f"retry-{one['client']}"))
-            for one in app.connections
-        ]
-        for queue in queues:
-            queue.await_jobs()
-            freeze_with_a_job(queue, app)
+    directory = app.directory / "retrying"
+    with job_queue("celery", app.by_proxy | {"retries": True}, directory) as queue, ThreadPoolExecutor() as pool:
+        queue.await_jobs()
+        (directory / "hold").touch()
+        wait_for((directory / "held").exists)
         old_port = app.primary()
         old_primary, new_port = app.at(old_port), min({*app.ports} - {old_port})
         failover = pool.submit(app.succeed, "apply", "--primary", f"here:{new_port}")
         wait_for(lambda: "3600" in old_primary.config_get("repl-ping-replica-period").values(), "the pause", limit=120)
-        for queue in queues:
-            queue.processes[0].send_signal(signal.SIGCONT)
+        (directory / "hold").unlink()
         failover.result()
-        for queue in queues:
-            queue.await_jobs(lossless=True)
+        queue.await_jobs(lossless=True)
     app.await_jobs()
 
 

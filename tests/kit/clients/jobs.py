@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 from celery import Celery
+from kombu.transport.redis import QoS
 
 given = json.load(sys.stdin)
 app = Celery("jobs")
@@ -34,7 +35,16 @@ def job(number):
     note("done", number)
 
 
+def store_when_released(*arguments, store=QoS.append):
+    """While the file `hold` exists, the worker waits between its pop of a job and the command that stores it again."""
+    while Path("hold").exists():
+        Path("held").touch()
+        time.sleep(0.02)
+    store(*arguments)
+
+
 if sys.argv[2] == "work":
+    QoS.append = store_when_released
     app.worker_main(["worker", "--concurrency=1", f"--hostname={given['queue']}"])
 else:
     for number in itertools.count():
