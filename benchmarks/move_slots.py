@@ -1,6 +1,6 @@
 """The part of `benchmarks.moving` that shardwright does, in a process of its own: it plans and carries out a cluster.yml.
 
-    python benchmarks/move_slots.py FILE WAY
+    python benchmarks/move_slots.py FILE WAY [preview]
 
 It prints the seconds and the CPU seconds of that, without the start of Python. It also runs with an earlier release.
 """
@@ -20,6 +20,7 @@ from shardwright.adapters.resp import RespTransport
 from shardwright.app.environment import topology_of
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
+from shardwright.modes.cluster.control import run
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.plan import reshard
 from shardwright.modes.run_context import RunContext
@@ -39,7 +40,9 @@ def forced(way: str) -> AbstractContextManager[object]:
     if way != "by key":
         return nullcontext()
     planned = reshard._step
-    return patch.object(reshard, "_step", lambda *given: replace(planned(*given), atomic=False, imported=False))
+    return patch.object(
+        reshard, "_step", lambda *given, **named: replace(planned(*given, **named), atomic=False, imported=False)
+    )
 
 
 def main() -> None:
@@ -47,9 +50,12 @@ def main() -> None:
     topology = topology_of(spec)
     transport = RespTransport(Loopback())
     begun, cpu = time.monotonic(), time.process_time()
+    context, figures = RunContext(transport, RealClock()), {}
     with forced(sys.argv[2]):
-        converge(topology, RunContext(transport, RealClock()))
-    print(json.dumps({"seconds": time.monotonic() - begun, "cpu": time.process_time() - cpu}))
+        if "preview" in sys.argv[3:]:
+            figures["estimate"] = run.preview_plan(topology, context).price.total.seconds
+        converge(topology, context)
+    print(json.dumps({"seconds": time.monotonic() - begun, "cpu": time.process_time() - cpu, **figures}))
     transport.close()
 
 

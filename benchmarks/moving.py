@@ -118,14 +118,25 @@ def report(about: dict[str, Any], found: dict[str, Runs]) -> str:
     return f"{head}\n\n{table(heads, rows)}"
 
 
-def measure(way: str, binary: Path, keys: int, options: argparse.Namespace) -> dict[str, float]:
-    """Move slots once on new servers. Returns times, memory, and the results of the client."""
+@contextmanager
+def filled_cluster(binary: Path, keys: int, big: int) -> Iterator[tuple[Servers, Path]]:
+    """Three shards with keys and a fourth without slots, and their directory."""
     with tempfile.TemporaryDirectory() as name, block() as ports, Servers(Path(name), ports[:8], binary=binary) as made:
         servers = [clusters.client(server.port) for server in made.servers]
         converge_to(3, made, Path(name), "atomic", ROOT)
         join_fourth_shard(made)
-        fill(servers[:6], keys, options.big)
+        fill(servers[:6], keys, big)
         wait_for(lambda: is_quiet(servers), "replicas and files have all keys", LIMIT)
+        yield made, Path(name)
+
+
+def measure(
+    way: str, binary: Path, keys: int, options: argparse.Namespace, link: dict[str, str] | None = None
+) -> dict[str, float]:
+    """Move slots once on new servers. Returns times, memory, and the results of the client."""
+    with filled_cluster(binary, keys, options.big) as (made, directory):
+        ports = [server.port for server in made.servers]
+        servers = [clusters.client(port) for port in ports]
         held, cpu = key_count(servers), server_cpu(servers)
         with client(ports[0]) as saw:
             time.sleep(2)
@@ -133,7 +144,7 @@ def measure(way: str, binary: Path, keys: int, options: argparse.Namespace) -> d
             if way == "cli":
                 row = rebalance(options.cli or binary.with_name(f"{product(binary)}-cli"), ports[0])
             else:
-                row = converge_to(4, made, Path(name), way, options.peer if way == PEER else ROOT)
+                row = converge_to(4, made, directory, way, options.peer if way == PEER else ROOT, link)
             saw.mark()
         row["server_cpu"] = server_cpu(servers) - cpu
         wait_for(lambda: all(map(sees_quarters, servers)), "each shard has a quarter of the slots")
@@ -144,8 +155,13 @@ def measure(way: str, binary: Path, keys: int, options: argparse.Namespace) -> d
     return {name: round(value, 2) for name, value in row.items()}
 
 
-def converge_to(shards: int, made: Servers, directory: Path, way: str, checkout: Path) -> dict[str, float]:
-    """Let the shardwright of `checkout` make so many shards of the first servers."""
+def converge_to(
+    shards: int, made: Servers, directory: Path, way: str, checkout: Path, link: dict[str, str] | None = None
+) -> dict[str, float]:
+    """Let the shardwright of `checkout` make so many shards of the first servers.
+
+    With `link`, the variables of `far_away` or none of them, it previews its plan first, and also returns its estimate.
+    """
     servers = made.servers[: 2 * shards]
     hosts = [
         {"name": "here", "address": "127.0.0.1", "connect": "@local", "ports": [server.port for server in servers]}
@@ -155,7 +171,11 @@ def converge_to(shards: int, made: Servers, directory: Path, way: str, checkout:
     file.write_text(json.dumps(spec | {"spread": "none"}), encoding="utf-8")
     python = sys.executable if checkout == ROOT else checkout / ".venv/bin/python"
     words = [python, "-P", ROOT / "benchmarks/move_slots.py", file, way]
-    done = run(words, env={**os.environ, "PYTHONPATH": str(checkout / "src")}, limit=LIMIT)
+    variables = {**os.environ, "PYTHONPATH": str(checkout / "src")}
+    if link is not None:
+        words.append("preview")
+        variables |= link
+    done = run(words, env=variables, limit=LIMIT)
     if done.code:
         raise BenchmarkError(done.text[-2000:])
     return {**json.loads(done.text.splitlines()[-1]), "memory": done.memory}

@@ -4,7 +4,8 @@
 
 First, a quarter of the slots moves from three primaries to a fourth: without keys, with many small keys, and with a few
 large ones. This is done key by key, and atomically if the servers support it. The rates are for a single source: key by
-key, and with Redis's imports, the three sources take turns; on Valkey, they work at the same time.
+key, and with Redis's imports, the three sources take turns; on Valkey, they work at the same time. Single keys
+with a million elements move, too.
 
 Then a replica is added to a primary, without data and with 200 MB. The replica takes over by a failover, and the old
 primary restarts empty as its replica. The results are medians.
@@ -17,8 +18,10 @@ import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+import redis
 from tests.kit.releases import version
 from tests.kit.servers import LocalAddresses, Servers, bundled_binary
 
@@ -42,6 +45,7 @@ MOVED = 1 / 4
 SMALL = (120_000, 0)
 LARGE = (0, 240)
 COPIED = 200
+ELEMENTS = 1_000_000
 
 
 def main() -> None:
@@ -66,6 +70,8 @@ def main() -> None:
             found.setdefault(f"{way}: slots/s", []).append(16_384 * share / empty)
             found.setdefault(f"{way}: keys/s", []).append(SMALL[0] * share / max(small - empty, 1e-3))
             found.setdefault(f"{way}: MB/s", []).append(LARGE[1] * share / max(large - empty, 1e-3))
+        for kind, rate in () if options.without_moves else element_rates(options).items():
+            found.setdefault(f"by key: elements of a {kind}/s", []).append(rate)
         for megabytes in (0, COPIED):
             for name, value in replica_seconds(options, megabytes).items():
                 found.setdefault(f"{megabytes} MB: {name}", []).append(value)
@@ -115,6 +121,25 @@ def moving_seconds(options: argparse.Namespace, way: str, keys: tuple[int, int])
             seconds = seconds_of(lambda: converge(wanted(servers, 4), context))
         transport.close()
         return seconds
+
+
+def element_rates(options: argparse.Namespace) -> dict[str, float]:
+    """Elements that MIGRATE moves in a second, if they are all in one key. By its type."""
+    calls = {
+        "hash": "'HSET', KEYS[1], 'e' .. n, n",
+        "set": "'SADD', KEYS[1], 'e' .. n",
+        "zset": "'ZADD', KEYS[1], n, 'e' .. n",
+    }
+    ports, rates = range(options.port, options.port + 2), {}
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        Servers(Path(directory), ports, binary=options.server, settings={"cluster-enabled": "no"}),
+        redis.Redis("127.0.0.1", ports[0], socket_timeout=120) as source,
+    ):
+        for kind, call in calls.items():
+            source.eval(f"for n = 1, {ELEMENTS} do redis.call({call}) end", 1, kind)
+            rates[kind] = ELEMENTS / seconds_of(partial(source.migrate, "127.0.0.1", ports[1], kind, 0, 60_000))
+    return rates
 
 
 def replica_seconds(options: argparse.Namespace, megabytes: int) -> dict[str, float]:

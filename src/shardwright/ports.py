@@ -37,6 +37,7 @@ __all__ = [
     "Unordered",
     "Unreachable",
     "Upload",
+    "WithBreaks",
 ]
 
 
@@ -48,6 +49,17 @@ class Unordered(tuple[Command, ...]):
     """
 
     __slots__ = ()
+
+
+class WithBreaks(tuple[Command, ...]):
+    """A long pipeline with commands that wait for a millisecond, so that the server serves other clients in between.
+
+    An idle server notices the end of such a wait only ten times a second, so the transport keeps it awake. If no reply
+    comes for `STALL` seconds, the transport closes the connection. The server then drops the rest at a break.
+    """
+
+    __slots__ = ()
+    STALL = 3.0
 
 
 class Addresses(Protocol):

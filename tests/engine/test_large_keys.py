@@ -13,6 +13,7 @@ from tests.kit.slot_moves import ends, formed, leaving_tag, shifted, slots_by_po
 
 from shardwright.errors import PlanError
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.run import preview_plan
 
 pytestmark = pytest.mark.engine
 
@@ -59,5 +60,16 @@ def test_a_move_asks_before_it_opens_the_slot_of_a_huge_hash(binary, tmp_path, m
         assert (slots_by_port(made), "cmdstat_migrate" in source.info("commandstats")) == (slots, False)
 
         source.unlink(leaving)
-        converge(shifted(made), made.context())
+        source.execute_command("ACL", "SETUSER", "default", "-memory")
+        with pytest.raises(PlanError, match=r"could not be searched for huge keys \(NOPERM\)"):
+            converge(shifted(made), made.context())
+        source.execute_command("ACL", "SETUSER", "default", "+@all")
+
+        events = []
+        context = replace(made.context(), progress=events.append)
+        preview_plan(shifted(made), context)
+        assert "find large keys" in {event.phase for event in events}
+        events.clear()
+        converge(shifted(made), context)
+        assert "find large keys" not in {event.phase for event in events}, "a run searches once"
         assert (slots_by_port(made) != slots, source.hlen(staying)) == (True, 300_000)

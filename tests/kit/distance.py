@@ -11,7 +11,7 @@ import os
 import socket
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from queue import Queue
@@ -38,6 +38,23 @@ def far_away(round_trip: float = ROUND_TRIP) -> Iterator[dict[str, str]]:
             }
         finally:
             listener.shutdown(socket.SHUT_RDWR)
+
+
+@contextmanager
+def far_streams(round_trip: float = ROUND_TRIP) -> Iterator[Callable[..., socket.socket]]:
+    """The same for a transport in this process: its `connect`."""
+    with far_away(round_trip) as variables:
+
+        def connect(_seat, at, timeout: float) -> socket.socket:
+            stream = socket.create_connection(("127.0.0.1", int(variables["SHARDWRIGHT_TEST_RELAY"])), timeout)
+            stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            stream.sendall(f"{at.host} {at.port}\n".encode())
+            if code := stream.recv(1)[0]:
+                stream.close()
+                raise OSError(code, os.strerror(code))
+            return stream
+
+        yield connect
 
 
 def _begin(work, *arguments) -> threading.Thread:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable
+from contextlib import suppress
+from math import inf
 from typing import Any, Protocol
 
 from shardwright.model.endpoint import Endpoint
@@ -17,6 +19,7 @@ from shardwright.model.seat import Seat
 
 Connect = Callable[[Seat, Endpoint, float], socket.socket]
 """Opens a stream to a seat, at its endpoint, within the given seconds. Replaces a plain TCP connection."""
+NUDGE_SECONDS = 0.001
 
 
 class Stream(Protocol):
@@ -50,6 +53,11 @@ class BoundedStream:
     def begin(self, deadline: float, most: int) -> None:
         """Start an exchange: accept at most `most` bytes until `deadline` (of `time.monotonic`)."""
         self._deadline, self._most, self.taken = deadline, most, 0
+        self._nudge, self._stall, self._advanced = b"", inf, 0.0
+
+    def keep_awake(self, nudge: bytes, stall: float) -> None:
+        """In this exchange, send `nudge` again and again while a read waits. Give up `stall` seconds after any progress."""
+        self._nudge, self._stall, self._advanced = nudge, stall, time.monotonic()
 
     def settimeout(self, value: float | None) -> None:
         """Set whether reads wait. Only 0 means no."""
@@ -62,8 +70,11 @@ class BoundedStream:
             TooMuch: the peer has sent more bytes than the exchange allows.
             TimeoutError: the deadline has passed.
         """
-        self._stream.settimeout(self._left() if self._waits else 0)
-        data = self._stream.recv(count)
+        if self._waits and self._nudge:
+            data = self._recv_nudging(count)
+        else:
+            self._stream.settimeout(self._left() if self._waits else 0)
+            data = self._stream.recv(count)
         self.taken += len(data)
         if self.taken > self._most:
             raise TooMuch(f"more than {self._most >> 20} MiB")
@@ -75,9 +86,20 @@ class BoundedStream:
         while left:
             self._stream.settimeout(self._left())
             left = left[self._stream.send(left) :]
+            self._advanced = time.monotonic()
+
+    def _recv_nudging(self, count: int) -> bytes:
+        while True:
+            self._stream.settimeout(self._left())
+            self._stream.send(memoryview(self._nudge))
+            self._stream.settimeout(NUDGE_SECONDS)
+            with suppress(TimeoutError):
+                data = self._stream.recv(count)
+                self._advanced = time.monotonic()
+                return data
 
     def _left(self) -> float:
-        left = self._deadline - time.monotonic()
+        left = min(self._deadline, self._advanced + self._stall) - time.monotonic()
         if left <= 0:
             raise TimeoutError("the answer took too long")
         return left

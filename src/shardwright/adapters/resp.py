@@ -42,7 +42,7 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.ports import Addresses, Answer, Command, Reply, ReplyError, Unordered
+from shardwright.ports import Addresses, Answer, Command, Reply, ReplyError, Unordered, WithBreaks
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.replies import printable
 
@@ -150,6 +150,9 @@ class RespTransport:
         try:
             at = self.endpoint(seat)
             connection = self._connection(lane, at, timeout, time.monotonic() + timeout)
+            if isinstance(batch, WithBreaks) and connection.stream is not None:
+                connection.stream.keep_awake(b"\n", batch.STALL)  # a server reads an empty line, and does not reply
+                timeout = min(timeout, batch.STALL)  # for the message
             connection.send_packed_command([packed(*batch)], check_health=False)
             for _ in batch:
                 replies.append(_read(connection))

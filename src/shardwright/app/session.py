@@ -41,6 +41,7 @@ from shardwright.report.output import echo
 if TYPE_CHECKING:
     from shardwright.adapters.resp import RespTransport
     from shardwright.app.preview import Preview
+    from shardwright.modes.replication.control.large_keys import LargeKey
     from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
     from shardwright.modes.security.control.tls_change import TlsChange
 
@@ -79,6 +80,7 @@ class Session:
         last_record: the record that was written last; None if there is none yet.
         failure: the error that has ended the run, once it is recorded.
         keys: see `RunContext`.
+        large_keys: see `RunContext`.
     """
 
     environment: Environment
@@ -102,6 +104,7 @@ class Session:
     notes: list[str] = field(default_factory=list)
     last_record: RunRecord | None = None
     keys: KeyWatch = field(default_factory=KeyWatch)
+    large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     failure: ShardwrightError | None = None
 
     def __post_init__(self) -> None:
@@ -123,6 +126,7 @@ class Session:
         """Continue with another environment for the same places. The keys that were seen so far no longer count."""
         self.environment, self.platform = environment, platform
         self.keys = KeyWatch()
+        self.large_keys = {}
         vars(self).pop("tls", None)
 
     def look(self) -> None:
@@ -235,6 +239,7 @@ class Session:
                 left_out=self.platform.left_out,
                 deep=self.request.deep,
                 keys=self.keys,
+                large_keys=self.large_keys,
             )
 
     def _renewal(self, transport: Transport) -> CertificateRenewal | None:

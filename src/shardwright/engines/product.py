@@ -49,6 +49,8 @@ class Capability(StrEnum):
     """A manual failover starts a new election, whatever the result and time of the replica's last one."""
     COUNTS_ONLY_OWN_SLOTS = "cluster-counts-only-own-slots"
     """A server reports 0 keys for each slot that it neither owns nor imports, even if it holds some."""
+    TABLE_PER_SLOT = "cluster-table-per-slot"
+    """A cluster node keeps the keys of each slot in a table of their own, and SCAN walks through one after the other."""
 
 
 _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
@@ -64,6 +66,7 @@ _SINCE: Mapping[Capability, Mapping[str, tuple[int, int]]] = MappingProxyType(
         Capability.REPLICATES_OPEN_SLOTS: {"valkey": (8, 0)},
         Capability.FORGETS_VOTES: {"valkey": (8, 1)},
         Capability.COUNTS_ONLY_OWN_SLOTS: {"redis": (8, 4)},
+        Capability.TABLE_PER_SLOT: {"redis": (7, 4), "valkey": (8, 0)},
     }
 )
 

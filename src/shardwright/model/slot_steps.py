@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from shardwright.model.endpoint import NodeId
@@ -79,3 +80,11 @@ class MigrateSlots:
 
     def __str__(self) -> str:
         return f"move {len(self.slots):,} slots ({self.slots}) from {self.node} to {self.target}"
+
+
+def leaving_slots(moves: Iterable[MigrateSlots]) -> dict[Seat, SlotSet]:
+    """The slots that each source gives away."""
+    leaving: dict[Seat, SlotSet] = {}
+    for move in moves:
+        leaving[move.node] = leaving.get(move.node, SlotSet()) | move.slots
+    return leaving

@@ -21,6 +21,7 @@ from shardwright.ports import BusProber, Clock, RequireLock, Supervisor, Transpo
 from shardwright.spec.model import Security
 
 if TYPE_CHECKING:
+    from shardwright.modes.replication.control.large_keys import LargeKey
     from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
     from shardwright.modes.security.control.tls_change import TlsChange
 
@@ -50,6 +51,7 @@ class RunContext:
         deep: whether to compare every key of each replica with its primary, and to measure it; not only a sample.
         look_again: asks for another run after so many seconds. Without it, this run waits for that time itself.
         keys: remembers the keys that the run has seen. The proof fails if they are gone.
+        large_keys: what the search before a move has found on each source. A run plans several times, but searches once.
     """
 
     transport: Transport
@@ -71,6 +73,7 @@ class RunContext:
     deep: bool = False
     look_again: Callable[[float], object] | None = None
     keys: KeyWatch = field(default_factory=KeyWatch)
+    large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
 
     @property
     def restarts(self) -> bool:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
+from shardwright.ports import WithBreaks
 
 
 def in_database(number: int, batch: Sequence[Command]) -> Sequence[Command]:
     """The commands that run `batch` in a database, and return to database 0."""
-    return (("SELECT", number), *batch, ("SELECT", 0))
+    commands = (("SELECT", number), *batch, ("SELECT", 0))
+    return WithBreaks(commands) if isinstance(batch, WithBreaks) else commands
 
 
 def without_select(answer: Answer) -> Answer:

@@ -86,3 +86,27 @@ def test_nothing_is_learnt_from_a_clock_that_was_set_back() -> None:
     before = batch.bytes
     batch.learn(before, [b"1700000001", b"5"], [b"1700000000", b"7"])
     assert batch.bytes == before
+
+
+def send_series(batch, source, pause, hiccup=0.0):
+    """A full series, whose last batch takes `hiccup` seconds more. Returns how long it took."""
+    start, began, ended = source.now, [], []
+    for left in reversed(range(batch.count)):
+        source.now += pause
+        began.append(source._time())
+        source.now += batch.bytes / source.bytes_per_second + (0 if left else hiccup)
+        ended.append(source._time())
+    batch.learn_series([batch.bytes] * batch.count, began, ended)
+    return source.now - start
+
+
+@pytest.mark.parametrize("pause", [0.0015, 0.05])
+def test_a_series_takes_about_a_second_and_one_slow_batch_does_not_shrink_the_next(pause):
+    source, batch = Source(50e6), BatchSize()
+    took = [send_series(batch, source, pause, hiccup=0.02) for _ in range(10)]
+    assert 0.8 < took[-1] <= max(took) < 1.5
+    assert batch.bytes / source.bytes_per_second == pytest.approx(AIM, rel=0.1)
+
+
+def test_a_series_is_one_burst_under_a_limit_of_the_bandwidth():
+    assert BatchSize(20_000).series_bytes == 20_000

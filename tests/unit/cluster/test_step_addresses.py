@@ -74,4 +74,4 @@ def test_slots_are_not_touched_where_their_target_has_no_address() -> None:
         FinishSlot(ONE, ID, 3, LOST, ID),
     )
     assert {message for _, message, _ in sent(pods, *steps)} == {"pod-2 has no address"}
-    assert pods.heard == []
+    assert {command for _, command in pods.heard} <= {("TIME",)}

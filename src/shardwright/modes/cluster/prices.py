@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from math import ceil
 
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Promote, Replicate, Reset, Restart, Step, Until
 from shardwright.model.price import PhasePrice, Price, known_sum
@@ -24,6 +25,7 @@ from shardwright.modes.cluster.rates import (
     NODE,
     OTHER,
     PHASE,
+    PHASE_TRIPS,
     Rate,
 )
 from shardwright.modes.cluster.resync_of import resync_of
@@ -51,7 +53,11 @@ class Weight:
 
 
 def price(
-    made: Plan, state: ClusterState, weights: Mapping[Seat, Weight], gaps: Mapping[Seat, str] | None = None
+    made: Plan,
+    state: ClusterState,
+    weights: Mapping[Seat, Weight],
+    gaps: Mapping[Seat, str] | None = None,
+    round_trip: float = 0.0,
 ) -> Price:
     """Estimate the price of each phase.
 
@@ -60,9 +66,10 @@ def price(
         state: the state that the plan was made on.
         weights: the data of primaries that give slots or are copied. Primaries that could not be measured are missing.
         gaps: why they could not be measured.
+        round_trip: seconds from this machine to the servers and back. The rates include those of a local network.
     """
     copies = _Copies.of(state)
-    phases = tuple(_phase(phase, state, weights, copies) for phase in made.phases)
+    phases = tuple(_phase(phase, state, weights, copies, round_trip) for phase in made.phases)
     advice = backlog_advice(resync_of(step.node, state) for step in made.steps if isinstance(step, Restart))
     atomic = [_Move.of(s, weights.get(s.node)) for s in made.steps if isinstance(s, MigrateSlots) and s.atomic]
     if any(move.keys != 0 for move in atomic):
@@ -77,13 +84,16 @@ def moved_slots(step: Step) -> SlotSet:
     return SlotSet.of(step.slot) if isinstance(step, FinishSlot) else SlotSet()
 
 
-def _phase(phase: Phase, state: ClusterState, weights: Mapping[Seat, Weight], copies: _Copies) -> PhasePrice:
+def _phase(
+    phase: Phase, state: ClusterState, weights: Mapping[Seat, Weight], copies: _Copies, round_trip: float
+) -> PhasePrice:
     kinds = Counter(type(step) for step in phase.steps)
     moves = [_Move.of(step, weights.get(step.node)) for step in phase.steps if moved_slots(step)]
     taken = [step for step in phase.steps if isinstance(step, Replicate) and copies.is_new(step)]
     back = [resync_of(step.node, state) for step in phase.steps if isinstance(step, Restart)]
     datasets = [*(_dataset(step, state, weights) for step in taken), *(r.copied for r in back if r is not None)]
-    seconds = PHASE.get(phase.until, OTHER) + NODE * len(state.nodes) + _moving_seconds(moves)
+    seconds = PHASE.get(phase.until, OTHER) + NODE * len(state.nodes) + PHASE_TRIPS * round_trip
+    seconds += _moving_seconds(moves, round_trip)
     copied = [data for data in datasets if data != 0]
     seconds += max([FOLLOWS + (data or 0) / COPIED_BYTES for data in datasets[: len(taken)] if data != 0], default=0.0)
     seconds += FAILOVER * bool(kinds[Failover]) + max([r.seconds if r else START for r in back], default=0.0)
@@ -125,12 +135,18 @@ class _Move:
         return cls(step, slots, step.target, rate, keys, size)
 
 
-def _moving_seconds(moves: list[_Move]) -> float:
+def _moving_seconds(moves: list[_Move], round_trip: float) -> float:
     """Seconds that the busiest server needs for its moves. Only Valkey's atomic moves share a target."""
     lanes: Counter[Seat] = Counter()
     for move in moves:
         rate = move.rate
         seconds = len(move.slots) / rate.slots + (move.keys or 0) / rate.keys + (move.bytes or 0) / rate.bytes
+        windows = max(
+            len(move.slots) / rate.window_slots,
+            (move.keys or 0) / rate.window_keys,
+            (move.bytes or 0) / rate.window_bytes,
+        )
+        seconds += max(1, ceil(windows)) * rate.trips * round_trip
         for end in (move.step.node,) if rate is ATOMIC else (move.step.node, move.target):
             lanes[end] += seconds  # type: ignore[assignment]
     return float(max(lanes.values(), default=0.0))

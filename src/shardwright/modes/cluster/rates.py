@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from math import inf
 from types import MappingProxyType
 
 from shardwright.model.plan import Until
@@ -16,20 +17,32 @@ from shardwright.model.plan import Until
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """The speed of a move, per second: empty slots, small keys, and bytes of large keys."""
+    """The speed of a move, per second: empty slots, small keys, and bytes of large keys.
+
+    From afar, it also waits for `trips` round trips for each window. That is full at `window_slots`, `window_keys` or
+    `window_bytes`.
+    """
 
     slots: float
     keys: float
     bytes: float
+    trips: int
+    window_slots: float = inf
+    window_keys: float = inf
+    window_bytes: float = inf
 
 
-BY_KEY = Rate(2_500, 13_000, 60e6)
+BY_KEY = Rate(2_500, 13_000, 60e6, trips=13, window_slots=128, window_keys=50_000)
 """The slowest of three runs, December 2026, load 2."""
-ATOMIC = Rate(5_700, 48_000, 35e6)
-IMPORTED = Rate(14_500, 130_000, 310e6)
+ELEMENTS_BY_KEY = 500_000
+"""Elements of one hash or (sorted) set that move in a second: the target builds it, and the source frees it, one by one."""
+ATOMIC = Rate(5_700, 48_000, 35e6, trips=4, window_keys=100_000)
+IMPORTED = Rate(14_500, 130_000, 310e6, trips=8, window_bytes=32e6)
 """Redis 8.8, the slowest of three runs, December 2026, load 1. The keys are from `benchmarks.moving`, with replicas."""
 NODE = 0.008
 """Seconds for each node in each phase, because every phase looks at all nodes."""
+PHASE_TRIPS = 6
+"""Round trips of a phase: for its steps, its wait, and the next plan."""
 OTHER = 0.1
 """Seconds of a phase whose end condition holds as soon as its steps are done."""
 BAN = 70.0

@@ -102,22 +102,28 @@ class PhaseSender:
         return (*refusals, *(self._moved(moves) if moves else ()))
 
     def _moved(self, moves: Sequence[FinishSlot | MigrateSlots]) -> list[Refusal]:
-        from shardwright.modes.cluster.control.finish_slot import finish_slot  # most runs move no slots
+        from shardwright.modes.cluster.control.finish_slot import as_moves, finish_slot  # most runs move no slots
         from shardwright.modes.cluster.control.migrate import migrate
         from shardwright.modes.cluster.control.pause_replicas import unaware_replicas
         from shardwright.modes.cluster.control.slot_imports import SlotImports
+        from shardwright.modes.replication.control.distance import distance
 
         context = self._means
         replicas = unaware_replicas(self._before)
         refusals = []
-        for move in (step for step in moves if isinstance(step, FinishSlot)):
+        unfinished = [step for step in moves if isinstance(step, FinishSlot)]
+        is_far = distance({step.node for step in unfinished}, context.transport, context.clock) > 0
+        resumed = as_moves(unfinished, self._before) if is_far else {}
+        for move in unfinished:
+            if any(move in group for group in resumed.values()):
+                continue
             if problem := finish_slot(move, context.transport, context.security.login, replicas.get(move.node, ())):
                 refusals.append(Refusal(move, problem.message, lost=not problem.final, perhaps_done=True))
         imports = SlotImports(self._before, context)
         rests = imports.run([step for step in moves if isinstance(step, MigrateSlots)])
         refusals += [Refusal(step, why, lost=True, perhaps_done=True) for step, why in imports.failed.items()]
         failed = migrate(
-            list(rests),
+            [*resumed, *rests],
             context.transport,
             context.clock,
             context.security.login,
@@ -127,7 +133,9 @@ class PhaseSender:
             without_slots=[seat for seat, node in self._before.nodes.items() if not node.slots],
             bytes_per_second=context.bytes_per_second,
         )
-        refusals += [Refusal(rests[s], why.message, lost=not why.final, perhaps_done=True) for s, why in failed.items()]
+        for ended, why in failed.items():
+            planned = resumed[ended][0] if ended in resumed else rests[ended]
+            refusals.append(Refusal(planned, why.message, lost=not why.final, perhaps_done=True))
         return refusals
 
     def _save_snapshots(self, steps: Sequence[Step]) -> dict[Step, str]:

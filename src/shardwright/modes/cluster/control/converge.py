@@ -128,7 +128,7 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
         refuse_upgrade_path(state.views, known.starts)
     consented = known if saved_plan is None else known.only(saved_plan.restarts)
     state = replace(_with_outdated(topology, state, consented, context), differing=differing)
-    made = with_move_hazards(plan(topology, state), topology, state, context.transport, context.progress)
+    made = with_move_hazards(plan(topology, state), topology, state, context)
     made = with_buffer_hazards(made, state.views, state.data_of, topology.settings, context)
     refuse_restart_without_modules(topology, made.phases, state.views, context.transport)
     forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}

@@ -10,13 +10,14 @@ MIGRATE timed out but was carried out. The slot changes its owner only when the 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
 from shardwright.errors import ObservationError
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
-from shardwright.model.slot_steps import FinishSlot
+from shardwright.model.slot_steps import FinishSlot, MigrateSlots
+from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
 from shardwright.model.wording import key_text
 from shardwright.modes.cluster.control.databases import DatabaseTransport
@@ -32,6 +33,8 @@ from shardwright.modes.cluster.control.migrate_errors import (
 )
 from shardwright.modes.cluster.control.pause_replicas import paused
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
+from shardwright.modes.cluster.server_features import databases
+from shardwright.modes.cluster.state import ClusterState
 from shardwright.ports import Command, Reply, ReplyError, Transport
 from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.server.load import ServerLoad
@@ -43,6 +46,23 @@ TIMEOUT = 90.0
 """Seconds for one exchange."""
 ROUNDS = 100_000
 """Batches after which the move fails if the slot still has keys."""
+
+
+def as_moves(steps: Sequence[FinishSlot], state: ClusterState) -> dict[MigrateSlots, list[FinishSlot]]:
+    """The moves with which `migrate` can finish these steps: those whose source is still the only owner.
+
+    From afar, one slot after the other would take minutes, in which clients may miss the keys that have moved.
+    """
+    by_ends: dict[tuple[Seat, Seat], list[FinishSlot]] = {}
+    for step in steps:
+        if step.slot in state.nodes[step.node].slots and step.slot not in state.nodes[step.target].slots:
+            by_ends.setdefault((step.node, step.target), []).append(step)
+    moves = {}
+    for (source, target), group in by_ends.items():
+        slots = SlotSet.of(*(step.slot for step in group))
+        every_database = databases(state.nodes[source].view)
+        moves[MigrateSlots(source, group[0].node_id, target, group[0].target_id, slots, False, every_database)] = group
+    return moves
 
 
 def finish_slot(

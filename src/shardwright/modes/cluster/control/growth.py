@@ -51,7 +51,7 @@ def growth_hazards(topology: Topology, context: RunContext, new: Collection[str]
     state = merge_views(observation, topology.spares)
 
     growth = plan(topology, needs.add(topology, state) if context.restarts else state)
-    growth = with_move_hazards(growth, topology, state, context.transport, context.progress)
+    growth = with_move_hazards(growth, topology, state, context)
     return with_buffer_hazards(growth, state.views, state.data_of, topology.settings, context).hazards
 
 

@@ -8,7 +8,7 @@ because keys with the same hash tag tend to be alike, and a pipeline rarely has 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import accumulate
+from itertools import accumulate, takewhile
 
 from shardwright.model.wire import Command, Reply
 from shardwright.server.load import ServerLoad
@@ -64,7 +64,7 @@ class KeySizes:
 
     def count_fitting(self, keys: Iterable[bytes], room: float) -> int:
         """How many keys, counted from the first, fit into `room` bytes together."""
-        return sum(size <= room for size in accumulate(map(self.of, keys)))
+        return len(list(takewhile(lambda size: size <= room, accumulate(map(self.of, keys)))))
 
     def _ask(self, wanted: list[tuple[int, bytes]]) -> list[Command]:
         self._asked = wanted

@@ -2,41 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from shardwright.engines.product import Capability
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Plan
-from shardwright.model.progress import Progress
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
-from shardwright.model.slot_steps import MigrateSlots
-from shardwright.model.slots import SlotSet, slot_of
-from shardwright.model.wire import Command, Silence
+from shardwright.model.slot_steps import MigrateSlots, leaving_slots
+from shardwright.model.slots import slot_of
 from shardwright.model.wording import size
 from shardwright.modes.cluster.control.migrate_errors import MIGRATE_MS, PATIENT_SHARE
 from shardwright.modes.cluster.election_times import node_timeout
 from shardwright.modes.cluster.observation import Role
-from shardwright.modes.cluster.rates import BY_KEY
-from shardwright.modes.cluster.server_features import can_import_slots, moves_atomically
+from shardwright.modes.cluster.rates import BY_KEY, ELEMENTS_BY_KEY
+from shardwright.modes.cluster.server_features import can_import_slots, moves_atomically, supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.distance import far_servers
 from shardwright.modes.replication.control.large_keys import (
-    TIMEOUT,
     LargeKey,
     SizeLimit,
     keys_of_at_least,
     large_key_findings,
 )
 from shardwright.modes.run_context import RunContext
-from shardwright.ports import Transport
-from shardwright.server.databases import in_database, without_select
 
-ELEMENTS_PER_SECOND = 500_000
-"""A cautious guess for types that the target builds, and the source frees, element by element."""
-_LENGTH = {"hash": "HLEN", "set": "SCARD", "zset": "ZCARD"}
 _LEAST_ELEMENT = 32
-"""Bytes of memory that such an element takes at least."""
+"""Bytes of memory that an element of a large hash or set takes at least."""
 
 
 def large_keys(topology: Topology, state: ClusterState, context: RunContext) -> Iterator[Finding]:
@@ -49,45 +43,55 @@ def large_keys(topology: Topology, state: ClusterState, context: RunContext) -> 
     return large_key_findings(topology.name, loads, limits, context.transport, context.progress, deep=context.deep)
 
 
-def large_key_hazards(
-    plan: Plan, topology: Topology, state: ClusterState, transport: Transport, progress: Progress
-) -> Iterator[Hazard]:
-    """A hazard for each source whose move by key would outlast MIGRATE's limit. It names no key: names may be private."""
-    leaving: dict[Seat, SlotSet] = {}
-    for step in plan.steps:
-        if isinstance(step, MigrateSlots) and not step.atomic:
-            leaving[step.node] = leaving.get(step.node, SlotSet()) | step.slots
+def large_key_hazards(plan: Plan, topology: Topology, state: ClusterState, context: RunContext) -> Iterator[Hazard]:
+    """A hazard for each source whose move by key may outlast MIGRATE's limit. It names no key: names may be private."""
+    leaving = leaving_slots(step for step in plan.steps if isinstance(step, MigrateSlots) and not step.atomic)
     limit = _move_limit(topology).bytes / BY_KEY.bytes
-    slowest_byte = 1 / BY_KEY.bytes + 1 / (ELEMENTS_PER_SECOND * _LEAST_ELEMENT)
-    loads = {seat: state.nodes[seat].view.load for seat in leaving}
-    for key in keys_of_at_least(int(limit / slowest_byte), loads, transport, progress):
+    harm = f"above {limit:.1f} s it can cause failovers, and leave the key on both"
+    failures = _search([seat for seat in leaving if seat not in context.large_keys], limit, state, context)
+    for seat, slots in leaving.items():
+        if seat in failures:
+            text = (
+                f"{seat} gives away slots, but could not be searched for huge keys ({failures[seat]}). The move of one "
+                f"blocks two nodes; {harm}"
+            )
+            way_out = "run again when the server answers SCAN and MEMORY USAGE"
+            yield Hazard(HazardKind.PAUSES_WRITES, f"keys of {seat}", text, way_out=way_out)
+            continue
+        key = max((key for key in context.large_keys[seat] if slot_of(key.name) in slots), key=_seconds, default=None)
+        if key is None or _seconds(key) < limit:
+            continue
         slot = slot_of(key.name)
-        if slot not in leaving.get(key.seat, ()):
-            continue
-        seconds = key.memory / BY_KEY.bytes + _elements(key, transport) / ELEMENTS_PER_SECOND
-        if seconds < limit:
-            continue
-        del leaving[key.seat]
         text = (
-            f"{key.seat} gives away slot {slot}, which has a {key.kind} of about {size(key.memory)}. Its move may block "
-            f"two nodes for {seconds:.1f} s; above {limit:.1f} s it can cause failovers, and leave the key on both"
+            f"{seat} gives away slot {slot}, which has a {key.kind} of about {size(key.memory)}. Its move may block "
+            f"two nodes for {_seconds(key):.1f} s; {harm}"
         )
-        where = f"{key.seat} -n {key.database}" if key.database else key.seat.name
+        where = f"{seat} -n {key.database}" if key.database else seat.name
         way_out = f"split or delete it first; to see its name:  shardwright cli {ENVIRONMENT} {where} --memkeys"
         yield Hazard(HazardKind.PAUSES_WRITES, f"slot {slot}", text, way_out=way_out)
 
 
-def _elements(key: LargeKey, transport: Transport) -> int:
-    if key.kind not in _LENGTH:
-        return 0
-    commands: list[Command] = [(_LENGTH[key.kind], key.name)]
-    request = in_database(key.database, commands) if key.database else commands
-    answer = transport.ask({key.seat: request}, timeout=TIMEOUT)[key.seat]
-    if key.database:
-        answer = without_select(answer)
-    if isinstance(answer, Silence) or not isinstance(answer[0], int):
-        return key.memory // _LEAST_ELEMENT
-    return answer[0]
+def _search(sources: Sequence[Seat], seconds: float, state: ClusterState, context: RunContext) -> dict[Seat, str]:
+    """Note the keys that may take so long in `context.large_keys`. Returns the sources where that failed, and why."""
+    slowest_byte = 1 / BY_KEY.bytes + 1 / (ELEMENTS_BY_KEY * _LEAST_ELEMENT)
+    least_bytes = int(seconds / slowest_byte)
+    loads = {seat: state.nodes[seat].view.load for seat in sources}
+    filled = [seat for seat in sources if loads[seat].memory >= least_bytes]
+    far = {}
+    for seat in far_servers(filled, context.transport, context.clock):
+        node = state.nodes[seat]
+        far[seat] = node.slots if supports(node.view, Capability.TABLE_PER_SLOT) else None
+    failures = {}
+    for seat, result in keys_of_at_least(least_bytes, loads, far, context.transport, context.progress).items():
+        if isinstance(result, str):
+            failures[seat] = result
+        else:
+            context.large_keys[seat] = result
+    return failures
+
+
+def _seconds(key: LargeKey) -> float:
+    return key.memory / BY_KEY.bytes + key.elements / ELEMENTS_BY_KEY
 
 
 def _move_limit(topology: Topology) -> SizeLimit:

@@ -3,8 +3,10 @@
 All sources work in parallel, and each sends one pipeline in a round. But no server takes part in two windows at once:
 MIGRATE blocks both nodes, and clients would wait for one after the other.
 
-A server runs a whole pipeline of MIGRATEs without a break. So a pipeline carries only what takes a few milliseconds
-(`batch_size`), according to the sizes of the keys (`key_sizes`).
+A server runs a whole batch of MIGRATEs without a break. So a batch carries only what takes a few milliseconds
+(`batch_size`), according to the sizes of the keys (`key_sizes`). A source that is far away gets a series of batches in one
+pipeline (`distance`). If the target freezes, each of them would block the source until it times out. So a batch of a series
+is one MIGRATE, and the transport breaks the series off before the first has timed out.
 
 MIGRATE runs without REPLACE. If a key exists on both nodes with different values, its slot stays open and the key is
 reported (`migrate_errors`).
@@ -19,6 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from math import ceil
 
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import NodeId
@@ -42,10 +45,11 @@ from shardwright.modes.cluster.control.migrate_errors import (
     too_slow,
 )
 from shardwright.modes.cluster.control.pause_replicas import paused
-from shardwright.modes.cluster.control.replication_watch import ReplicationWatch
+from shardwright.modes.cluster.control.replication_watch import ASK_LINKS, ReplicationWatch
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
 from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
-from shardwright.ports import Addresses, Clock, Transport, Unordered
+from shardwright.modes.replication.control.distance import far_servers, with_breaks, without_breaks
+from shardwright.ports import Addresses, Clock, Transport, Unordered, WithBreaks
 from shardwright.server.databases import in_database, without_select
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import parse_fields, text_of
@@ -104,12 +108,23 @@ def migrate(
             by_source.setdefault(step.node, []).append(step)
     most = pace.share(BURST, len(by_source))
     new = set(without_slots)  # shared by all lanes
-    lanes = [_Lane(moves, tuple(primaries), transport, login, BatchSize(most), new) for moves in by_source.values()]
+    far = far_servers(by_source, transport, clock)
+    lanes = [
+        _Lane(moves, tuple(primaries), transport, login, BatchSize(most), new, is_far=source in far)
+        for source, moves in by_source.items()
+    ]
     total = sum(len(step.slots) for moves in by_source.values() for step in moves)
     watch = ReplicationWatch(transport, clock, progress)
     while active := [lane for lane in lanes if not lane.finished]:
-        watch.pause_while_stalled({end for lane in active for end in lane.ends})
-        _exchange(_in_turn(active), transport, pace)
+        going = _in_turn(active)
+        if all(lane.is_far and not lane.sends_keys for lane in going):
+            # No key is at risk in this round, so the look at the links needs no round trip of its own.
+            watch.note(_exchange(going, transport, pace, watched={end for lane in going for end in lane.ends}))
+            if any(lane.is_changing_owner for lane in going):
+                watch.pause_while_stalled({end for lane in going if not lane.finished for end in lane.ends})
+        else:
+            watch.pause_while_stalled({end for lane in active for end in lane.ends})
+            _exchange(going, transport, pace)
         _change_owners([lane for lane in active if lane.is_changing_owner], replicas, transport, pace)
         done = sum(lane.moved for lane in lanes)
         progress(ProgressEvent(Moment.WAITING, "move slots", f"{sum(lane.keys for lane in lanes):,} keys", done, total))
@@ -139,23 +154,40 @@ def _change_owners(
             _exchange(lanes, transport, pace)
 
 
-def _exchange(lanes: Sequence[_Lane], transport: Transport, pace: BandwidthLimit) -> None:
-    """Run one round. Each node gets one request with the commands of all lanes, and each lane gets its own replies."""
+def _exchange(
+    lanes: Sequence[_Lane], transport: Transport, pace: BandwidthLimit, watched: Collection[Seat] = ()
+) -> dict[Seat, Answer]:
+    """Run one round. Each node gets one request with the commands of all lanes, and each lane gets its own replies.
+
+    The requests of `watched` nodes end with `ASK_LINKS`. Returns their answers.
+    """
     requests: dict[Seat, Sequence[Command]] = {}
     parts: list[list[tuple[Seat, int, int]]] = []
     for lane in lanes:
         part = []
         for node, batch in lane.next().items():
-            before = requests.get(node, Unordered())
+            before = requests.get(node, ())
             part.append((node, len(before), len(before) + len(batch)))
-            free = isinstance(before, Unordered) and isinstance(batch, Unordered)
-            requests[node] = Unordered((*before, *batch)) if free else (*before, *batch)
+            requests[node] = _joined(before, batch)
         parts.append(part)
+    for node in sorted(watched):
+        requests[node] = _joined(requests.get(node, ()), Unordered([ASK_LINKS]))
     pace.begin()
     answers = transport.ask(requests, timeout=TIMEOUT)
     for lane, part in zip(lanes, parts, strict=True):
-        lane.take([_cut(answers[node], first, last) for node, first, last in part])
+        silences = [answers[end] for end in sorted(lane.ends) if end in watched and isinstance(answers[end], Silence)]
+        # A silent end stops the move now. Otherwise each further round would wait for it again.
+        lane.take(silences or [_cut(answers[node], first, last) for node, first, last in part])
     pace.spend(sum(lane.sent() for lane in lanes))
+    return {node: answers[node] for node in watched}
+
+
+def _joined(first: Sequence[Command], second: Sequence[Command]) -> Sequence[Command]:
+    if not first:
+        return second
+    if isinstance(first, Unordered) and isinstance(second, Unordered):
+        return Unordered((*first, *second))
+    return (*first, *second)
 
 
 def _cut(answer: Answer, first: int, last: int) -> Answer:
@@ -172,7 +204,8 @@ class _Lane:
     settings and lists keys), ``sizes`` and ``closer`` (measure keys), ``keys`` (sends them), ``list`` (lists the next
     keys). When the source has no more keys: ``take`` (the target becomes the owner), ``give`` (the source and other
     primaries are told). ``compare`` compares a key that exists on both nodes. After a failed MIGRATE, ``ping`` checks that
-    the target still answers: otherwise every key would seem too large.
+    the target still answers: otherwise every key would seem too large. The keys of that MIGRATE are suspects, and go one by
+    one. A series that sends the last listed keys also lists the next.
     """
 
     moves: list[MigrateSlots]
@@ -181,6 +214,7 @@ class _Lane:
     login: Login | None
     batch: BatchSize
     without_slots: set[Seat]
+    is_far: bool
     failed: dict[MigrateSlots, Failure] = field(default_factory=dict)
     moved: int = 0
     keys: int = 0
@@ -191,7 +225,9 @@ class _Lane:
     _held: dict[int, list[bytes]] = field(default_factory=dict)
     _sent: list[tuple[int, list[bytes]]] = field(default_factory=list)
     _sizes: KeySizes = field(default_factory=KeySizes)
-    _careful: set[int] = field(default_factory=set)
+    _series: WithBreaks | None = None
+    _broke_off: bool = False
+    _suspects: set[bytes] = field(default_factory=set)
     _same: set[bytes] = field(default_factory=set)
     _doubt: tuple[int, bytes] = (0, b"")
     _stuck: dict[int, str] = field(default_factory=dict)
@@ -212,6 +248,11 @@ class _Lane:
     def is_open(self) -> bool:
         """Whether a window has begun, so that slots are marked or about to be."""
         return self._stage != "open"
+
+    @property
+    def sends_keys(self) -> bool:
+        """Whether the next commands move keys."""
+        return self._stage == "keys"
 
     @property
     def is_changing_owner(self) -> bool:
@@ -272,10 +313,14 @@ class _Lane:
         if self._stage == "give":
             self.without_slots.discard(self.moves[0].target)
             return self._close_window()
+        if self._stage == "keys" and self._series is not None:
+            return self._take_series(self._series, answer)
         if isinstance(answer, Silence):
             return self.fail(Failure(f"{answer.seat}: {answer.detail}"))
         if self._stage == "keys":
-            return self._take_migrations(answer)
+            self._broke_off = False
+            self.batch.learn(sum(self._sent_sizes()), answer[0], answer[-1])
+            return self._take_migrations(answer[1:-1])
         if self._stage == "compare":
             return self._take_comparison(answer, answers[1])
         if self._stage in ("sizes", "closer"):
@@ -318,6 +363,9 @@ class _Lane:
         listed = zip(self._window, replies, strict=False)
         names = {slot: [k for k in reply if isinstance(k, bytes)] for slot, reply in listed if isinstance(reply, list)}
         self._held = {slot: keys for slot, keys in names.items() if keys}
+        if self._suspects:
+            for keys in self._held.values():
+                keys.sort(key=lambda key: key not in self._suspects)
         if self._held:
             self._stage = "sizes"
         elif self._next_databases:
@@ -329,60 +377,103 @@ class _Lane:
 
     def _select(self, database: int) -> None:
         """Go on in this database. Keys that were equal on both nodes in another one say nothing about it."""
-        self._database, self._same = database, set()
+        self._database, self._same, self._suspects = database, set(), set()
 
     def _take_sizes(self, replies: Sequence[Reply]) -> None:
         self._sizes.learn(replies)
         closer = self._stage == "sizes" and self._sizes.look_closely(self._held)
         self._stage = "closer" if closer else "keys"
 
-    def _migrations(self) -> list[Command]:
+    def _migrations(self) -> Sequence[Command]:
         """The commands of the next pipeline. It has at least one key, and each MIGRATE has keys of one slot only."""
+        self._sent, self._series = [], None
+        if not self._next_keys():
+            return [ASK_TIME, self._migration(1), ASK_TIME]
+        # After a series broke off, only a batch of its own waits long enough to learn why.
+        if self.is_far and not self._broke_off:
+            self._series = self._next_series()
+            return self._series
         left = self.batch.bytes
         chosen: list[Command] = []
-        self._sent = []
-        while self._held:
-            slot, keys = next(iter(self._held.items()))
-            careful = slot in self._careful
-            count = 1 if careful else self._sizes.count_fitting(keys, left) or int(not chosen)
+        while keys := self._next_keys():
+            count = self._sizes.count_fitting(keys, left) or int(not chosen)
             if not count:
                 break
-            part = keys[:count]
-            del keys[:count]
-            if not keys:
-                del self._held[slot]
-            left -= self._sizes.total(part)
-            limit = self._patience if careful else MIGRATE_MS
-            again = part[0] in self._same
-            command = migrate_keys(part, *self._at, self.login, limit=limit, replace=again, database=self._database)
-            chosen.append(command)
-            self._sent.append((slot, part))
-            if careful:
-                break
+            left -= self._sizes.total(keys[:count])
+            chosen.append(self._migration(count))
         return [ASK_TIME, *chosen, ASK_TIME]
+
+    def _next_series(self) -> WithBreaks:
+        left = self.batch.series_bytes
+        batches: list[Sequence[Command]] = []
+        while len(batches) < self.batch.count and (keys := self._next_keys()):
+            fitting = self._sizes.count_fitting(keys, self.batch.bytes) or 1
+            count = ceil(len(keys) / ceil(len(keys) / fitting))  # equal batches: a small rest would cost a break, too
+            left -= self._sizes.total(keys[:count])
+            if left < 0 and batches:
+                break
+            batches.append((ASK_TIME, self._migration(count), ASK_TIME))
+        if not self._held:
+            batches.append(self._list_keys())
+        return with_breaks(batches)
+
+    def _next_keys(self) -> list[bytes]:
+        """The listed keys of the next slot; none if a suspect is next."""
+        keys = next(iter(self._held.values()), [])
+        return [] if keys and keys[0] in self._suspects else keys
+
+    def _migration(self, count: int) -> Command:
+        """The command that sends so many keys of the next slot. They count as sent from now on."""
+        slot, keys = next(iter(self._held.items()))
+        part = keys[:count]
+        del keys[:count]
+        if not keys:
+            del self._held[slot]
+        self._sent.append((slot, part))
+        limit = self._patience if part[0] in self._suspects else MIGRATE_MS
+        again = part[0] in self._same
+        return migrate_keys(part, *self._at, self.login, limit=limit, replace=again, database=self._database)
+
+    def _sent_sizes(self) -> list[float]:
+        return [self._sizes.total(names) for _, names in self._sent]
+
+    def _take_series(self, series: WithBreaks, answer: Answer) -> None:
+        if isinstance(answer, Silence):
+            if answer.reason != "timed-out":
+                return self.fail(Failure(f"{answer.seat}: {answer.detail}"))
+            # Any of its keys may have moved, or be on both nodes. The next list and the next MIGRATE show that.
+            self._bytes += sum(self._sent_sizes())
+            self._stage, self._held, self._broke_off = "ping", {}, True
+            return None
+        replies, end = without_breaks(series, answer), 3 * len(self._sent)
+        began, results, ended, lists = replies[0:end:3], replies[1:end:3], replies[2:end:3], replies[end:]
+        self.batch.learn_series(self._sent_sizes(), began, ended)
+        self._take_migrations(results)
+        if self._stage == "list" and lists and all(isinstance(names, list) for names in lists):
+            self._take_keys(lists)
+        return None
 
     def _take_migrations(self, replies: Sequence[Reply]) -> None:
         """Read the replies to MIGRATE.
 
-        If one failed, the keys of its slot are listed again and sent one by one. If a single key then fails, the slot
-        stays open and the key is reported.
+        If one failed, its keys are listed again and sent one by one. If a single key then fails, the slot stays open and
+        the key is reported.
         """
-        carried = sum(self._sizes.total(names) for _, names in self._sent)
-        self.batch.learn(carried, replies[0], replies[-1])
-        for (slot, names), reply in zip(self._sent, replies[1:], strict=False):
+        for (slot, names), reply in zip(self._sent, replies, strict=True):
             if not isinstance(reply, ReplyError):
                 self.keys += len(names)
                 self._bytes += self._sizes.total(names)
                 continue
-            self._held.pop(slot, None)
             if not is_key_error(reply.message):
                 return self.fail(Failure(f"slot {slot}: {reply.message}"))
-            if slot in self._careful and key_exists(reply.message):
+            was_suspect = names[0] in self._suspects
+            if was_suspect and key_exists(reply.message):
                 self._doubt, self._stage = (slot, names[0]), "compare"
                 return None
-            if slot in self._careful:
+            self._held.pop(slot, None)
+            if was_suspect:
                 self._give_up(slot, too_slow(names[0], self._patience, reply.message))
-            self._careful.add(slot)
+            self._suspects.update(names)
         failed = any(isinstance(reply, ReplyError) for reply in replies)
         self._stage = "ping" if failed else "keys" if self._held else "list"
         return None if self._window else self._close_window()
@@ -390,17 +481,18 @@ class _Lane:
     def _take_comparison(self, ours: Sequence[Reply], theirs: Answer) -> None:
         """Compare a key that exists on both nodes.
 
-        If the values differ, give up its slot. Then list the keys of the window again.
+        If the values are equal, send it next: a client may change it at any time. If they differ, give up its slot.
         """
         slot, key = self._doubt
         if isinstance(theirs, Silence):
             return self.fail(Failure(f"{theirs.seat}: {theirs.detail}"))
         if same_value(ours[0], theirs[-1]):
             self._same.add(key)
-        else:
-            ends = f"{self.moves[0].node} and {self.moves[0].target}"
-            reason = f"is on both {ends}, with different values: compare the two, and delete the wrong one"
-            self._give_up(slot, f"{key_text(key)} {reason}")
+            self._stage, self._held = "keys", {slot: [key, *self._held.pop(slot, ())], **self._held}
+            return None
+        ends = f"{self.moves[0].node} and {self.moves[0].target}"
+        reason = f"is on both {ends}, with different values: compare the two, and delete the wrong one"
+        self._give_up(slot, f"{key_text(key)} {reason}")
         self._held = {}
         self._stage = "list"
         return None if self._window else self._close_window()
@@ -433,7 +525,7 @@ class _Lane:
     def _advance(self) -> None:
         self.moves.pop(0)
         self._stage, self._held, self._sent = "open", {}, []
-        self._careful, self._stuck = set(), {}
+        self._stuck = {}
         self._select(0)
         self._begin()
 

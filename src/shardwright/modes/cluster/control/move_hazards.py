@@ -5,18 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 from shardwright.model.plan import Plan
-from shardwright.model.progress import Progress
 from shardwright.modes.cluster.control.large_keys import large_key_hazards
 from shardwright.modes.cluster.control.search_indexes import index_hazards
 from shardwright.modes.cluster.control.time_series import rule_hazards
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.ports import Transport
+from shardwright.modes.run_context import RunContext
 
 
-def with_move_hazards(
-    plan: Plan, topology: Topology, state: ClusterState, transport: Transport, progress: Progress
-) -> Plan:
+def with_move_hazards(plan: Plan, topology: Topology, state: ClusterState, context: RunContext) -> Plan:
     """The plan, with a hazard for the indexes and rules of modules that its moves would lose, and for huge keys.
 
     Raises:
@@ -24,8 +21,8 @@ def with_move_hazards(
         ObservationError: ``command-unanswered``.
     """
     hazards = (
-        *index_hazards(plan, state, transport),
-        *rule_hazards(plan, state, transport),
-        *large_key_hazards(plan, topology, state, transport, progress),
+        *index_hazards(plan, state, context.transport),
+        *rule_hazards(plan, state, context.transport),
+        *large_key_hazards(plan, topology, state, context),
     )
     return replace(plan, hazards=(*plan.hazards, *hazards))

@@ -27,8 +27,8 @@ FEW = 1_000
 """Each key is measured if a source moves at most this many."""
 
 
-def price_plan(made: Plan, state: ClusterState, transport: Transport) -> Price:
-    """The price of the plan `made`, which was planned on `state`."""
+def price_plan(made: Plan, state: ClusterState, transport: Transport, round_trip: float = 0.0) -> Price:
+    """The price of the plan `made`, which was planned on `state`. For `round_trip`, see `price`."""
     slots = _slots(made)
     copied = {step.primary for step in made.steps if isinstance(step, Replicate)} & state.nodes.keys()
     loads = {seat: state.nodes[seat].view.load for seat in slots}
@@ -42,7 +42,7 @@ def price_plan(made: Plan, state: ClusterState, transport: Transport) -> Price:
         load = state.nodes[seat].view.load
         average = load.dataset / load.keys if load.dataset and load.keys else None
         weights[seat] = Weight(counted.get(seat, {}), each.get(seat, average), load.dataset or None)
-    return price(made, state, weights, gaps)
+    return price(made, state, weights, gaps, round_trip)
 
 
 def _slots(made: Plan) -> dict[Seat, SlotSet]:

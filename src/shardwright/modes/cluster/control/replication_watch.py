@@ -8,11 +8,12 @@ for replicas when slots move, so without a pause this could hit all keys that mo
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from math import inf
 
 from shardwright.model.progress import Progress
 from shardwright.model.seat import Seat
-from shardwright.model.wire import ReplyError, Silence
+from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.ports import Clock, Transport
 from shardwright.server.replies import text_of
 from shardwright.waiting import Wait
@@ -25,6 +26,7 @@ LONGEST = 60.0
 """Seconds for one pause: the default `repl-timeout`, after which a primary drops the link by itself."""
 TIMEOUT = 5.0
 """Seconds for one exchange."""
+ASK_LINKS: Command = ("INFO", "replication")
 _LAG = re.compile(r"^slave\d+:.*\bstate=online\b.*\blag=(\d+)", re.MULTILINE)
 
 
@@ -53,13 +55,22 @@ class ReplicationWatch:
         self._given_up.update(stalled or ())
         self._looked = self._clock.now()
 
+    def note(self, answers: Mapping[Seat, Answer]) -> None:
+        """Take answers that end with the reply to `ASK_LINKS` as a look. After a stalled link, the next one is due."""
+        has_stalled = not self._given_up.issuperset(_stalled_in(answers))
+        self._looked = -inf if has_stalled else self._clock.now()
+
     def _stalled(self, primaries: Collection[Seat]) -> list[Seat]:
         """The primaries with a stalled link. Empty if one does not answer: the move must notice that at once."""
-        answers = self._transport.ask(dict.fromkeys(sorted(primaries), (("INFO", "replication"),)), timeout=TIMEOUT)
-        stalled = []
-        for seat, answer in answers.items():
-            if isinstance(answer, Silence) or isinstance(answer[0], ReplyError):
-                return []
-            if any(lag >= STALLED for lag in replica_lags(text_of(answer[0]))):
-                stalled.append(seat)
-        return stalled
+        answers = self._transport.ask(dict.fromkeys(sorted(primaries), (ASK_LINKS,)), timeout=TIMEOUT)
+        return _stalled_in(answers)
+
+
+def _stalled_in(answers: Mapping[Seat, Answer]) -> list[Seat]:
+    stalled = []
+    for seat, answer in answers.items():
+        if isinstance(answer, Silence) or isinstance(answer[-1], ReplyError):
+            return []
+        if any(lag >= STALLED for lag in replica_lags(text_of(answer[-1]))):
+            stalled.append(seat)
+    return stalled

@@ -45,6 +45,7 @@ from shardwright.modes.replication.control.compare_replicas import (
     replica_findings,
 )
 from shardwright.modes.replication.control.copy_buffers import with_buffer_hazards
+from shardwright.modes.replication.control.distance import distance
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.held_servers import RELEASE_LIMIT, still_held
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
@@ -154,10 +155,11 @@ def _foreseen(
     seats = _all_seats(topology)
     hazards = context.tls.hazards(seats) if context.tls is not None else ()
     phases = (*before, *context.encryption_phases(seats), *made.phases, *after)
-    made = with_move_hazards(made, topology, state, transport, context.progress)
+    made = with_move_hazards(made, topology, state, replace(context, transport=transport))
     made = with_buffer_hazards(made, state.views, state.data_of, fitted.settings, replace(context, transport=transport))
     made = replace(made, phases=phases, hazards=(*hazards, *made.hazards))
-    return PlanPreview(made, price_plan(made, state, transport), basis_of)
+    round_trip = 0.0 if made.empty else distance(state.nodes, transport, context.clock)
+    return PlanPreview(made, price_plan(made, state, transport, round_trip), basis_of)
 
 
 def form_and_verify(

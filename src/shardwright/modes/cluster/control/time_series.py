@@ -14,9 +14,8 @@ from shardwright.errors import ApplyError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, PhaseKind, Plan, RefreshTimeSeries, Until
 from shardwright.model.progress import reporting
-from shardwright.model.seat import Seat
-from shardwright.model.slot_steps import MigrateSlots
-from shardwright.model.slots import SlotSet, slot_of
+from shardwright.model.slot_steps import MigrateSlots, leaving_slots
+from shardwright.model.slots import slot_of
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.model.wording import key_text
 from shardwright.modes.cluster.commands import REFRESH_TIME_SERIES
@@ -36,11 +35,9 @@ def rule_hazards(made: Plan, state: ClusterState, transport: Transport) -> Itera
     Raises:
         ObservationError: ``command-unanswered``.
     """
-    leaving: dict[Seat, SlotSet] = {}
-    for step in made.steps:
-        if isinstance(step, MigrateSlots) and _module_version(state.nodes[step.node].view) is not None:
-            leaving[step.node] = leaving.get(step.node, step.slots) | step.slots
-    for seat, slots in leaving.items():
+    for seat, slots in leaving_slots(step for step in made.steps if isinstance(step, MigrateSlots)).items():
+        if _module_version(state.nodes[seat].view) is None:
+            continue
         for key in series_with_rules(seat, transport):
             if slot_of(key) in slots:
                 text = (

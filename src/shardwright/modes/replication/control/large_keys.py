@@ -2,7 +2,8 @@
 
 A server with less memory in use than the limit can't have such a key, and is not searched. The others get short
 pipelines of SCAN and MEMORY USAGE, which read no values and don't count as a use of the keys. A script sends these
-commands, if the server runs it: only a script can stop in time if names are huge.
+commands, if the server runs it: only a script can stop in time if names are huge. A server that is far away
+gets many pages in one pipeline, from different parts of its keys.
 
 Findings name no key: names may be private, and reports are passed on.
 """
@@ -11,19 +12,23 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import takewhile
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.model.wording import count, size
+from shardwright.modes.replication.control.distance import with_breaks, without_breaks
 from shardwright.ports import Transport
 from shardwright.server.databases import in_database, without_select
 from shardwright.server.limits import SMALL_DATA, VALUE_LIMITS, largest_value
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import parse_settings, printable
+from shardwright.server.scan_parts import ScanPart, scan_parts
 from shardwright.server.small_steps import with_small_steps
 
 PAGE = 500
@@ -38,6 +43,9 @@ TIMEOUT = 5.0
 _PHASE = "find large keys"
 _PROGRESS_LINES = 20
 _SCRIPT_PAGE = 1_200
+_MOST_PARTS, _LEAST_PART = 48, 4 * _SCRIPT_PAGE
+"""Limits for the parts of a scan, and for the keys of one. The last page of each reaches into the next."""
+_LENGTH = {"hash": "HLEN", "set": "SCARD", "zset": "ZCARD"}
 _SUSPECTS = b"""#!lua flags=no-writes,allow-cross-slot-keys
 local cursor, keys = scan_keys(ARGV[1], ARGV[2])
 local least, suspects = tonumber(ARGV[3]), {}
@@ -60,28 +68,30 @@ class SizeLimit:
 
 @dataclass(frozen=True, slots=True)
 class LargeKey:
-    """A key with its type, and its estimated `memory` in bytes."""
+    """A key with its type, and its estimated `memory` in bytes. `elements` is 0 unless it is a hash or a (sorted) set."""
 
-    seat: Seat
     database: int
     name: bytes
     kind: str
     memory: int
+    elements: int = 0
 
 
 @dataclass
 class _Search:
-    """The search on one server. `cursors` has database and cursor of each scan that is not finished; they take turns."""
+    """The search on one server. `cursors` has the scans that are not finished; they take turns."""
 
     limit: SizeLimit
     load: ServerLoad
-    cursors: deque[tuple[int, bytes]]
+    cursors: deque[ScanPart]
+    counts_elements: bool = False
+    """That counts as a use of the key, so a check leaves it out."""
     by_script: bool = True
     script_page: int = PAGE
     measured: int = 0
     failure: str = ""
-    large: dict[tuple[int, bytes], tuple[int, str]] = field(default_factory=dict)
-    """Bytes and type, by database and name."""
+    large: dict[tuple[int, bytes], LargeKey] = field(default_factory=dict)
+    """By database and name."""
 
 
 def large_key_findings(
@@ -116,15 +126,39 @@ def large_key_findings(
 
 
 def keys_of_at_least(
-    least_bytes: int, loads: Mapping[Seat, ServerLoad], transport: Transport, progress: Progress
-) -> Iterator[LargeKey]:
-    """Measure all keys of these servers. A server that stops answering is not searched further."""
+    least_bytes: int,
+    loads: Mapping[Seat, ServerLoad],
+    far: Mapping[Seat, SlotSet | None],
+    transport: Transport,
+    progress: Progress,
+) -> dict[Seat, list[LargeKey] | str]:
+    """Measure all keys of these cluster nodes. Returns the large keys of each, or why its search ended early.
+
+    `far` has those that are `far_servers`, each with its slots if it has a table for each of them.
+    """
     searches = _searches(loads, dict.fromkeys(loads, SizeLimit(least_bytes, "")), transport)
+    for search in searches.values():
+        search.counts_elements = True
+    divided = [seat for seat in searches if seat in far]
+    for seat in divided:
+        searches[seat].cursors.clear()
+        for database, keys in loads[seat].databases.items():
+            searches[seat].cursors += scan_parts(database, min(_MOST_PARTS, keys // _LEAST_PART), far[seat])
     if searches:
         _measure_all(searches, transport, progress)
+    results: dict[Seat, list[LargeKey] | str] = {seat: [] for seat in loads}
     for seat, search in searches.items():
-        for (database, name), (used, kind) in search.large.items():
-            yield LargeKey(seat, database, name, kind, used)
+        if search.failure or search.cursors:
+            results[seat] = printable(search.failure) or "clients add keys faster than they are measured"
+        else:
+            results[seat] = list(search.large.values())
+    # This server may have cursors of another kind, or need too long for so many pages. One plain scan always works.
+    again = [
+        seat for seat in divided if isinstance(results[seat], str) or searches[seat].measured < 0.9 * loads[seat].keys
+    ]
+    if again:
+        results |= keys_of_at_least(least_bytes, {seat: loads[seat] for seat in again}, {}, transport, progress)
+    return results
 
 
 def _searches(
@@ -143,7 +177,7 @@ def _searches(
         limit = min(limit, move_limits.get(seat, limit), key=lambda one: one.bytes)
         load = loads[seat]
         if load.memory >= limit.bytes:
-            searches[seat] = _Search(limit, load, deque((database, b"0") for database in load.databases))
+            searches[seat] = _Search(limit, load, deque(map(ScanPart, load.databases)))
     return searches
 
 
@@ -180,41 +214,61 @@ def _measure_page(searches: Mapping[Seat, _Search], transport: Transport) -> Non
             if isinstance(answer, Silence):
                 searches[seat].failure = answer.detail
             elif not (errors := [reply for reply in answer if isinstance(reply, ReplyError)]):
-                replies[seat] = answer
-            elif requests[seat][0][0] == "EVAL_RO":
+                replies[seat] = without_breaks(requests[seat], answer)
+            elif requests[seat][-1][0] == "EVAL_RO":
                 searches[seat].by_script = False
             else:
                 searches[seat].failure = errors[0].message.partition(" ")[0]  # the rest may name a key
         return replies
 
-    databases = {seat: search.cursors[0][0] for seat, search in searches.items()}
+    databases = {seat: search.cursors[0].database for seat, search in searches.items()}
     keys: dict[Seat, list[bytes]] = {}
-    for seat, (page,) in ask({seat: [_next_page(search)] for seat, search in searches.items()}).items():
-        searches[seat].cursors.popleft()
-        match page:
-            case [bytes(cursor), list(names), *small]:
-                searches[seat].measured += sum(number for number in small if isinstance(number, int))
-                keys[seat] = [name for name in names if isinstance(name, bytes)]
-                searches[seat].cursors.extend([(databases[seat], cursor)] if cursor != b"0" else [])
-            case _:
-                searches[seat].failure = "its reply to SCAN can't be read"
+    for seat, pages in ask({seat: _next_pages(search) for seat, search in searches.items()}).items():
+        keys[seat] = [name for page in pages for name in _take_page(searches[seat], page)]
     suspects: dict[Seat, list[bytes]] = {}
     for seat, sizes in ask({seat: [("MEMORY", "USAGE", key) for key in names] for seat, names in keys.items()}).items():
         searches[seat].measured += len(sizes)
         least = searches[seat].limit.bytes // _DOUBT
         suspects[seat] = [k for k, n in zip(keys[seat], sizes, strict=True) if isinstance(n, int) and n >= least]
     closer = {seat: [command for key in names for command in _closer(key)] for seat, names in suspects.items()}
+    collections: dict[Seat, list[LargeKey]] = {}
     for seat, replies in ask(closer).items():
-        for key, used, kind in zip(suspects[seat], replies[::2], replies[1::2], strict=True):
+        for name, used, kind in zip(suspects[seat], replies[::2], replies[1::2], strict=True):
             if isinstance(used, int) and isinstance(kind, bytes) and used >= searches[seat].limit.bytes:
-                searches[seat].large[databases[seat], key] = used, printable(kind.decode(errors="replace"), 20)
+                key = LargeKey(databases[seat], name, printable(kind.decode(errors="replace"), 20), used)
+                searches[seat].large[key.database, name] = key
+                if searches[seat].counts_elements and key.kind in _LENGTH:
+                    collections.setdefault(seat, []).append(key)
+    counting = {seat: [(_LENGTH[key.kind], key.name) for key in large] for seat, large in collections.items()}
+    for seat, lengths in ask(counting).items():
+        for key, length in zip(collections[seat], lengths, strict=True):
+            if isinstance(length, int):
+                searches[seat].large[key.database, key.name] = replace(key, elements=length)
 
 
-def _next_page(search: _Search) -> Command:
-    _, cursor = search.cursors[0]
-    if search.by_script:
-        return ("EVAL_RO", with_small_steps(_SUSPECTS), 0, cursor, search.script_page, search.limit.bytes // _DOUBT)
-    return ("SCAN", cursor, "COUNT", PAGE)
+def _next_pages(search: _Search) -> Sequence[Command]:
+    """Asks for a page of the next scan. With a script, also of the other parts of its database."""
+    first = search.cursors[0]
+    if not search.by_script:
+        return [("SCAN", first.cursor, "COUNT", PAGE)]
+    script, least = with_small_steps(_SUSPECTS), search.limit.bytes // _DOUBT
+    parts = takewhile(lambda part: part.database == first.database, search.cursors)
+    pages: list[Command] = [("EVAL_RO", script, 0, part.cursor, search.script_page, least) for part in parts]
+    return with_breaks([page] for page in pages) if len(pages) > 1 else pages
+
+
+def _take_page(search: _Search, page: Reply) -> list[bytes]:
+    """Advance the next scan. Returns the keys that are still to be measured."""
+    part = search.cursors.popleft()
+    match page:
+        case [bytes(cursor), list(names), *small] if cursor.isdigit() and part.is_in_order(cursor):
+            search.measured += sum(number for number in small if isinstance(number, int))
+            if rest := part.rest(cursor):
+                search.cursors.append(rest)
+            return [name for name in names if isinstance(name, bytes)]
+        case _:
+            search.failure = "its reply to SCAN can't be read"
+            return []
 
 
 def _closer(key: bytes) -> tuple[Command, Command]:
@@ -226,7 +280,8 @@ def _in_database(number: int, batch: Sequence[Command]) -> Sequence[Command]:
 
 
 def _too_large(seat: Seat, search: _Search) -> Finding:
-    (database, _), (used, kind) = max(search.large.items(), key=lambda item: item[1])
+    largest = max(search.large.values(), key=lambda key: key.memory)
+    database, used, kind = largest.database, largest.memory, largest.kind
     limit = search.limit
     message = (
         f"{seat} has {count(len(search.large), 'key')} of {size(limit.bytes)} or more; the largest is a {kind} of about "
