@@ -16,7 +16,7 @@ from tests.kit.environments import Environment, Result
 from tests.kit.releases import release
 from tests.kit.waiting import wait_for
 
-pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
 CONSENTS = "take-over,restarts-without-replica"
 
@@ -78,6 +78,7 @@ def adopted(servers: Configured, *options: object, engine: str = "bundled") -> I
         made.run("remove", "--data", f"confirm_data=taken-{port}")
 
 
+@pytest.mark.long
 def test_what_was_changed_at_runtime_survives_the_way_in_and_the_way_back(tmp_path: Path) -> None:
     with configured(tmp_path) as servers:
         port, former = servers.ports[:2]
@@ -118,7 +119,9 @@ def test_what_was_changed_at_runtime_survives_the_way_in_and_the_way_back(tmp_pa
         assert (at(port).mget("before", "deleted"), "gone" in at(port).acl_users()) == (["2", None], False)
 
 
-@pytest.mark.parametrize("earlier", ["", "replicaof no one"], ids=["as-written", "amended-by-0.4.0"])
+@pytest.mark.parametrize(
+    "earlier", ["", pytest.param("replicaof no one", marks=pytest.mark.long)], ids=["as-written", "amended-by-0.4.0"]
+)
 def test_a_promoted_server_does_not_copy_its_former_primary(tmp_path: Path, earlier: str) -> None:
     binary = release("redis", "7.0")
     with configured(tmp_path, binary) as servers:
@@ -140,6 +143,7 @@ def test_a_promoted_server_does_not_copy_its_former_primary(tmp_path: Path, earl
         assert (code, "100 keys" in said) == (0, True), said
 
 
+@pytest.mark.long
 def test_a_server_that_cannot_save_keeps_running(tmp_path: Path) -> None:
     with configured(tmp_path) as servers:
         port = servers.ports[0]
@@ -171,6 +175,7 @@ def test_a_server_that_cannot_save_keeps_running(tmp_path: Path) -> None:
         assert (at(port).get("key"), at(port).config_get("save")) == ("3", {"save": ""})
 
 
+@pytest.mark.long
 def test_a_server_without_persistence_keeps_its_keys_and_an_acl_file_gets_the_users(tmp_path: Path) -> None:
     with configured(tmp_path) as servers:
         port, password = servers.ports[0], "a-long-password-of-the-admin"
@@ -193,6 +198,7 @@ def test_a_server_without_persistence_keeps_its_keys_and_an_acl_file_gets_the_us
         assert at(port, username="new", password="secret").get("key") == "2"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stage", ["stopped", "copied"])
 def test_a_second_run_after_a_kill_keeps_what_clients_did_meanwhile(tmp_path: Path, stage: str) -> None:
     with configured(tmp_path) as servers:
