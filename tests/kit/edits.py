@@ -267,8 +267,10 @@ class Steps:
             with redis.Redis(address, port + 20_000, password=PASSWORDS["A"]) as sentinel:
                 sentinel.execute_command(*advised(code, self.printed, "SENTINEL").split())
 
-    def forget_addresses(self, code: str) -> None:
-        self.deployment.on_hosts(advised(code, self.printed, "rm"))
+    def replace_addresses(self, code: str) -> None:
+        command = advised(code, self.printed, "sed")
+        for old, new in zip(self.deployment.fields["hosts"], self.fields["hosts"], strict=True):
+            self.deployment.on_hosts(command.replace("/ OLD / NEW /", f"/ {old['address']} / {new['address']} /"))
 
     def allow(self, _: str) -> None:
         self.line += "".join(f" {options}" for options in set(re.findall(r"what you want: (--allow .*)", self.printed)))
@@ -286,7 +288,7 @@ STEPS: dict[str, Callable[[Steps, str], None]] = {
     "tls-changed": Steps.change_tls,
     "password-refused": Steps.keep_password,
     "address-changed": Steps.end_servers,
-    "sentinels-stale": Steps.forget_addresses,
+    "sentinels-stale": Steps.replace_addresses,
     "hazard-not-allowed": Steps.allow,
 }
 """How to follow each refusal, in the order in which an operator would."""

@@ -72,12 +72,14 @@ def other_addresses(spec: ClusterSpec, hosts: Hosts) -> Iterator[PlanError]:
     for blueprint, state in hosts:
         if any(is_running(instance, state, blueprint.manager) for instance in blueprint.instances):
             return
-        files = [f"{one.data}/started.conf" for one in blueprint.instances if one.name in dict(state.saved_primaries)]
-        commands += [f"on {blueprint.host}:  rm {shlex.join(files)}"] if files else []
+        # The replicas remember their primary, too. If they forgot it, nothing would show that it has all their writes.
+        files = [f"{instance.data}/started.conf" for instance in blueprint.instances]
+        commands.append(f"on {blueprint.host}:  sed -i 's/ OLD / NEW /' {shlex.join(files)}")
     yield PlanError(
         "sentinels-stale",
         f"the Sentinels remember servers at {listed(sorted(replicas | primaries))}, and cluster.yml has none of these",
-        hint=f"put the addresses back; or delete what the Sentinels remember, and deploy again; {'  and '.join(commands)}",
+        hint="put the addresses back; or run this for each OLD address and its NEW one, and deploy again; "
+        + "  and ".join(commands),
     )
 
 
