@@ -22,6 +22,7 @@ DATA = "/var/lib/shardwright/cache"
 def readme_project(home, lab, more="", instances=2) -> Project:
     project = Project(home, lab, file_system="ext4")
     project.write("deploy.py", DEPLOY_PY)
+    project.write("app.env.j2", *blocks(README, "jinja"))
     project.write("cache.yml", CACHE_YML + more)
     project.write("inventory.py", INVENTORY.replace('instances": 2', f'instances": {instances}'))
     assert project.type(DEPLOY).code == 0

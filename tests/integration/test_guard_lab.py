@@ -29,6 +29,7 @@ def test_a_damaged_primary_follows_its_replica_and_drops_its_files_after_three_d
         assert damaged.host.exec(watchers, check=False).stdout == ""
         damaged.host.exec(f"systemctl reset-failed && systemctl start {damaged.unit}")
 
-    damaged.host.exec(f"touch -c -d '3 days ago' {damaged.data}/aside/*/facts")
+    assert (done := project.deploy()).proved, done  # the three days count from its report
+    damaged.host.exec(f"touch -c -d '3 days ago' {damaged.data}/aside/*/facts {damaged.data}/aside/*/reported")
     eventually(lambda: "they are 3 days old" in damaged.journal(), "the watcher drops the set")
     assert damaged.host.exec(f"find {damaged.data} -name facts").stdout == ""
