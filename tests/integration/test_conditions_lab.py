@@ -1,11 +1,15 @@
 """The conditions of production on real hosts, for what needs them: ssh, systemd and `reboot`."""
 
 import json
+from itertools import islice
 
 import pytest
+import redis
 from tests.integration.test_sentinels_lab import SERVER, Deployment, is_proved
 from tests.kit.conditions import CONDITIONS
-from tests.kit.environments import client
+from tests.kit.environments import CANARY, client
+from tests.kit.full_shards import own_keys
+from tests.kit.lab_cluster import Deployed
 from tests.kit.reboots import boot_ids, rebooted
 from tests.kit.slow_shards import begin_full_copy, rewrite_at_once, slow_down
 from tests.kit.waiting import wait_for
@@ -46,3 +50,29 @@ def test_a_reboot_and_a_stop_by_systemd_during_a_copy(lab, tmp_path, monkeypatch
     assert "has taken over before this server stops" in log.partition("waiting for a replica")[2], log
     assert second.exec(["systemctl", "show", "-p", "Result", SERVER]).stdout == "Result=success\n"
     assert servers[made.primary().name].dbsize() == keys
+
+
+def test_a_cluster_grows_from_afar_through_ssh_and_tls(lab, tmp_path, monkeypatch):
+    hosts = lab.fresh(4)
+    made = Deployed(tmp_path, hosts, "redis", "transport: ssh\ntls: true")
+    assert (result := made.run(timeout=900)).proved, result
+    login = {"password": CANARY, "ssl": True, "ssl_ca_certs": str(tmp_path / "tls/ca.crt"), "socket_timeout": 30}
+    servers = [redis.Redis(host.address, **login) for host in hosts]
+    sources = [server for server in servers if server.cluster("info")["cluster_state"] == "ok"]
+    for source in sources:
+        with source.pipeline(transaction=False) as writes:
+            for key in islice(own_keys(source, "far"), 3_000):
+                writes.set(key, key)
+            writes.execute()
+    keys = sorted(key for source in sources for key in source.keys("*"))
+
+    made.write((tmp_path / "cluster.yml").read_text().replace("shards: 3", "shards: 4"))
+    with CONDITIONS["far"].variables() as variables:
+        environ = made.environ() | variables
+        monkeypatch.setattr(made, "environ", lambda: environ)
+        assert (result := made.run(timeout=900)).proved, result
+    assert sorted(key for server in servers for key in server.keys("*")) == keys
+    assert min(server.dbsize() for server in servers) > 1_500
+    for source in sources:
+        commands = source.info("commandstats")
+        assert commands["cmdstat_wait"]["calls"] > commands["cmdstat_migrate"]["calls"] / 2

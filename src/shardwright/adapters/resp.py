@@ -160,7 +160,16 @@ class RespTransport:
         except TooMuch as error:
             self._drop(lane)
             return _quiet(seat, at, "unreadable", f"its answer is too long: {error} to {len(batch)} commands")
-        except (RedisError, OSError, ObservationError, ValueError, IndexError, RecursionError, MemoryError) as error:
+        except (
+            RedisError,
+            OSError,
+            EOFError,
+            ObservationError,
+            ValueError,
+            IndexError,
+            RecursionError,
+            MemoryError,
+        ) as error:
             self._drop(lane)
             last = replies[-1] if replies else None  # a server says why before it closes the connection
             return _silence(seat, at, ResponseError(last.message) if isinstance(last, ReplyError) else error, timeout)

@@ -19,6 +19,8 @@ LARGE = 64 * 1024
 """A slot with a key larger than this many bytes is measured key by key."""
 TIMES = 8
 """A slot with a key larger than this many times the average is measured key by key, if that is more than `LARGE`."""
+STRIDE = 125
+"""At least one of so many listed keys is measured."""
 
 Names = Mapping[int, Sequence[bytes]]
 """Keys by slot."""
@@ -38,9 +40,11 @@ class KeySizes:
             self.mean = max(1.0, load.dataset / load.keys)
 
     def sample(self, held: Names) -> list[Command]:
-        """The commands that measure two keys of each slot."""
+        """The commands that measure two keys of each slot, and more of a long list."""
         self._exact = {}
-        return self._ask([(slot, key) for slot, keys in held.items() for key in dict.fromkeys((keys[0], keys[-1]))])
+        return self._ask(
+            [(slot, key) for slot, keys in held.items() for key in dict.fromkeys((*keys[::STRIDE], keys[-1]))]
+        )
 
     def look_closely(self, held: Names) -> list[Command]:
         """The commands that measure all keys of slots with a large key; empty if there are none."""

@@ -58,6 +58,8 @@ WINDOW = 128
 """Maximum number of open slots for each source."""
 LISTED = 125
 """Keys that one command lists of one slot. With a full window, that is 16,000 key names for each source."""
+MOST_LISTED, LISTED_BYTES = 500, 128_000
+"""From afar, a list costs two round trips. So it has up to so many keys of a slot, if they take no more bytes than that."""
 TIMEOUT = 90.0
 """Seconds for one exchange."""
 _FACTS: tuple[Command, ...] = (("INFO", "memory", "keyspace"), ASK_TIMEOUT)
@@ -187,6 +189,8 @@ def _joined(first: Sequence[Command], second: Sequence[Command]) -> Sequence[Com
         return second
     if isinstance(first, Unordered) and isinstance(second, Unordered):
         return Unordered((*first, *second))
+    if isinstance(first, WithBreaks):
+        return WithBreaks((*first, *second))
     return (*first, *second)
 
 
@@ -272,6 +276,8 @@ class _Lane:
     def next(self) -> dict[Seat, Sequence[Command]]:
         """The commands to send now, by node."""
         requests = self._commands()
+        pipeline = requests.get(self.source)
+        self._series = pipeline if isinstance(pipeline, WithBreaks) else None
         if self._database:
             return {node: in_database(self._database, batch) for node, batch in requests.items()}
         return requests
@@ -284,7 +290,7 @@ class _Lane:
         if self._stage == "mark":
             return {step.node: _set_slots(self._window, SlotMark.MIGRATING, step.target_id)}
         if self._stage == "facts":
-            return {step.node: [*_FACTS, *self._list_keys()]}
+            return {step.node: self._list_keys(*_FACTS)}
         if self._stage == "sizes":
             return {step.node: self._sizes.sample(self._held)}
         if self._stage == "closer":
@@ -313,10 +319,12 @@ class _Lane:
         if self._stage == "give":
             self.without_slots.discard(self.moves[0].target)
             return self._close_window()
-        if self._stage == "keys" and self._series is not None:
-            return self._take_series(self._series, answer)
         if isinstance(answer, Silence):
-            return self.fail(Failure(f"{answer.seat}: {answer.detail}"))
+            return self._take_silence(answer)
+        if self._series is not None:
+            answer = without_breaks(self._series, answer)
+            if self._stage == "keys":
+                return self._take_series(answer)
         if self._stage == "keys":
             self._broke_off = False
             self.batch.learn(sum(self._sent_sizes()), answer[0], answer[-1])
@@ -352,12 +360,34 @@ class _Lane:
         size, self._bytes = self._bytes, 0.0
         return size
 
-    def _list_keys(self) -> list[Command]:
-        """The commands that list keys.
+    def _take_silence(self, silence: Silence) -> None:
+        if self._series is None or silence.reason != "timed-out":
+            self.fail(Failure(f"{silence.seat}: {silence.detail}"))
+            return
+        self._broke_off = True
+        if self._stage == "keys":
+            # Any of its keys may have moved, or be on both nodes. The next list and the next MIGRATE show that.
+            self._bytes += sum(self._sent_sizes())
+            self._stage, self._held = "ping", {}
+
+    @property
+    def _sends_series(self) -> bool:
+        """After a series broke off, only a plain pipeline waits long enough to learn why."""
+        return self.is_far and not self._broke_off
+
+    def _list_keys(self, *first: Command) -> Sequence[Command]:
+        """The commands `first`, and those that list keys.
 
         A marked slot gets no new keys on its source, so it is empty when no key is listed.
         """
-        return [("CLUSTER", "GETKEYSINSLOT", slot, LISTED) for slot in self._window]
+        keys = LISTED
+        if self._sends_series:
+            keys = max(LISTED, min(MOST_LISTED, int(LISTED_BYTES / self._sizes.mean)))
+        commands: list[Command] = [*first, *(("CLUSTER", "GETKEYSINSLOT", slot, keys) for slot in self._window)]
+        if not self._sends_series:
+            return commands
+        slots = WINDOW * LISTED // keys
+        return with_breaks(commands[start : start + slots] for start in range(0, len(commands), slots))
 
     def _take_keys(self, replies: Sequence[Reply]) -> None:
         listed = zip(self._window, replies, strict=False)
@@ -386,13 +416,11 @@ class _Lane:
 
     def _migrations(self) -> Sequence[Command]:
         """The commands of the next pipeline. It has at least one key, and each MIGRATE has keys of one slot only."""
-        self._sent, self._series = [], None
+        self._sent = []
         if not self._next_keys():
             return [ASK_TIME, self._migration(1), ASK_TIME]
-        # After a series broke off, only a batch of its own waits long enough to learn why.
-        if self.is_far and not self._broke_off:
-            self._series = self._next_series()
-            return self._series
+        if self._sends_series:
+            return self._next_series()
         left = self.batch.bytes
         chosen: list[Command] = []
         while keys := self._next_keys():
@@ -413,9 +441,8 @@ class _Lane:
             if left < 0 and batches:
                 break
             batches.append((ASK_TIME, self._migration(count), ASK_TIME))
-        if not self._held:
-            batches.append(self._list_keys())
-        return with_breaks(batches)
+        lists = () if self._held else self._list_keys()
+        return WithBreaks((*with_breaks(batches), *lists))
 
     def _next_keys(self) -> list[bytes]:
         """The listed keys of the next slot; none if a suspect is next."""
@@ -437,21 +464,13 @@ class _Lane:
     def _sent_sizes(self) -> list[float]:
         return [self._sizes.total(names) for _, names in self._sent]
 
-    def _take_series(self, series: WithBreaks, answer: Answer) -> None:
-        if isinstance(answer, Silence):
-            if answer.reason != "timed-out":
-                return self.fail(Failure(f"{answer.seat}: {answer.detail}"))
-            # Any of its keys may have moved, or be on both nodes. The next list and the next MIGRATE show that.
-            self._bytes += sum(self._sent_sizes())
-            self._stage, self._held, self._broke_off = "ping", {}, True
-            return None
-        replies, end = without_breaks(series, answer), 3 * len(self._sent)
+    def _take_series(self, replies: Sequence[Reply]) -> None:
+        end = 3 * len(self._sent)
         began, results, ended, lists = replies[0:end:3], replies[1:end:3], replies[2:end:3], replies[end:]
         self.batch.learn_series(self._sent_sizes(), began, ended)
         self._take_migrations(results)
         if self._stage == "list" and lists and all(isinstance(names, list) for names in lists):
             self._take_keys(lists)
-        return None
 
     def _take_migrations(self, replies: Sequence[Reply]) -> None:
         """Read the replies to MIGRATE.
