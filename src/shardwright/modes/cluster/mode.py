@@ -207,14 +207,16 @@ class ClusterMode:
         """See `Mode.drill`."""
         from shardwright.modes.cluster.control.drill import Drill, drill
         from shardwright.modes.drills.control.write_accounting import Client, MemberClient
-        from shardwright.modes.drills.control.writers import CALL_SECONDS, TTL
+        from shardwright.modes.drills.control.writers import TTL, call_seconds
+        from shardwright.modes.replication.control.distance import distance
 
+        round_trip = distance(self.topology.nodes, context.transport, context.clock)
         with ExitStack() as ending:
 
             def client(members: Sequence[Seat]) -> Client:
                 transport = order.transport()
                 ending.callback(transport.close)
-                return MemberClient(transport, members, context.clock, ttl=TTL, timeout=CALL_SECONDS)
+                return MemberClient(transport, members, context.clock, ttl=TTL, timeout=call_seconds(round_trip))
 
-            wish = Drill(order.kind, order.name, order.fault, order.load, client, order.interval, order.run)
+            wish = Drill(order.kind, order.name, order.fault, order.load, client, order.interval, order.run, round_trip)
             return drill(self.topology, context, wish, canary=self.spec.canary, extra_findings=extra_findings)

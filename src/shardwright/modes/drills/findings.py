@@ -79,7 +79,7 @@ def _validity(outcome: DrillOutcome) -> Iterator[Finding]:
 def _shard(told: ShardWrites, outcome: DrillOutcome) -> Finding:
     counts = f"{told.acknowledged:,} writes acknowledged, {told.refused:,} refused, {told.unknown:,} without an answer"
     gaps = f"at most {told.gap:.2f} s without an acknowledged write and {told.read_gap:.2f} s without a read"
-    text = f"{counts}; {gaps}, at one write in {outcome.interval * 1000:g} ms"
+    text = f"{counts}; {gaps}, at one write in {outcome.interval * 1000:.0f} ms"
     if told.lost is None:
         hint = f"shardwright deploy {ENVIRONMENT}  starts the servers that are down; then drill again"
         return Finding("drill-not-read-back", Severity.ERROR, told.shard, f"{text}; they could not be read back", hint)

@@ -28,7 +28,7 @@ from shardwright.modes.cluster.shard_copies import leading_nodes, primary_of
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.drills.control.write_accounting import Client, Writer
-from shardwright.modes.drills.control.writers import PREFIX, break_and_repair, read_back
+from shardwright.modes.drills.control.writers import PREFIX, STEP_TRIPS, break_and_repair, read_back
 from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.replication.control.await_saved import await_saved, await_saved_for_proof
 from shardwright.modes.run_context import RunContext
@@ -48,6 +48,7 @@ class Drill:
         client: makes the client for one shard from its members, primary first.
         interval: seconds between two writes to one shard, for the report.
         run: part of all key names, so that two drills never use the same keys.
+        round_trip: the `distance` of the servers.
     """
 
     kind: DrillKind
@@ -57,6 +58,7 @@ class Drill:
     client: Callable[[Sequence[Seat]], Client]
     interval: float
     run: str
+    round_trip: float = 0.0
 
 
 def drill(
@@ -117,6 +119,7 @@ def _run(
         context,
         limit,
         lambda: _await_whole(topology, state, context),
+        order.round_trip,
     )
     after = read_state(topology, context.transport)
     told, left = _read_back(topology, after, writers, context, recovery.struck)
@@ -128,7 +131,7 @@ def _run(
         target,
         told,
         node_timeout(topology),
-        order.interval,
+        order.interval + STEP_TRIPS * order.round_trip,
         recovery.served_after,
         recovery.whole_after,
         recovery.lacking,

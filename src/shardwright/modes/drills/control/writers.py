@@ -14,6 +14,7 @@ from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.modes.drills.control.write_accounting import Writer
+from shardwright.modes.drills.findings import LEAST_WRITES
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.ports import Clock, Fault, Load, RequireLock, Transport
 from shardwright.waiting import Wait
@@ -23,6 +24,10 @@ TTL = 3600
 """TTL of the keys in seconds. It is longer than any drill."""
 CALL_SECONDS = 0.25
 """Timeout of one call of a writer. While it waits for a silent primary, it does not notice a new one."""
+CALL_TRIPS = 8
+"""Round trips that a call gets on top: it may have to open a tunnel, start TLS and log in."""
+STEP_TRIPS = 2
+"""Round trips of one write and one read."""
 WARM_UP = 2.0
 """Seconds of undisturbed writes, before the fault and at the end."""
 STEADY = 2.0
@@ -59,6 +64,11 @@ class Recovery:
     lacking: str
 
 
+def call_seconds(round_trip: float) -> float:
+    """The timeout of one call of a writer at this `distance`."""
+    return CALL_SECONDS + CALL_TRIPS * round_trip
+
+
 def break_and_repair(
     target: DrillTarget,
     fault: Fault,
@@ -67,6 +77,7 @@ def break_and_repair(
     context: DrillContext,
     limit: float,
     await_whole: Callable[[], str],
+    round_trip: float,
 ) -> Recovery:
     """Cause a fault while clients write, and repair it, even after an error.
 
@@ -78,23 +89,25 @@ def break_and_repair(
         context: clock, progress and lock.
         limit: longest time in seconds that the fault lasts.
         await_whole: waits until everything is healthy, and returns what is still wrong after its own limit.
+        round_trip: the `distance` of the servers.
     """
     clock = context.clock
+    hold = WARM_UP + (CALL_TRIPS + STEP_TRIPS * LEAST_WRITES / 2) * round_trip  # both holds together have enough writes
     load.start([write_and_read(writer, clock) for writer in writers.values()])
     try:
-        clock.sleep(WARM_UP)  # a fixed hold, to have writes from before the fault
+        clock.sleep(hold)  # a fixed hold, to have writes from before the fault
         context.require_lock()
         with reporting(context.progress, "drill", f"lose {target}") as progress:
             struck = clock.now()
             try:
                 fault.strike()
-                served = await_served(writers, context, struck, limit)
+                served = await_served(writers, context, struck, limit, round_trip)
             finally:
                 fault.lift()
             lifted = clock.now()
             lacking = await_whole()
             whole = None if lacking else clock.now() - lifted
-            clock.sleep(WARM_UP)  # a fixed hold, to have writes from after the repair
+            clock.sleep(hold)  # a fixed hold, to have writes from after the repair
             progress.result = f"{target} is back"
             progress.failed = bool(lacking)
     finally:
@@ -112,22 +125,25 @@ def write_and_read(writer: Writer, clock: Clock) -> Callable[[], None]:
     return step
 
 
-def await_served(writers: Mapping[str, Writer], context: WaitContext, struck: float, limit: float) -> float | None:
+def await_served(
+    writers: Mapping[str, Writer], context: WaitContext, struck: float, limit: float, round_trip: float
+) -> float | None:
     """Wait until all shards have accepted writes for `STEADY` seconds.
 
     Returns:
         The seconds from the fault until the last shard accepted writes again; None if that took longer than `limit`.
     """
     clock, since = context.clock, struck
+    began, slack = clock.now(), 2 * STEP_TRIPS * round_trip
     wait = Wait(clock, struck + limit - clock.now(), 0.05, progress=context.progress, phase="drill")
     for _ in wait:
         now = clock.now()
-        stuck = [name for name, writer in writers.items() if writer.last is None or now - writer.last > FLOWING]
+        stuck = [name for name, writer in writers.items() if writer.last is None or now - writer.last > FLOWING + slack]
         if stuck:
             since = now
             detail = f"{stuck[0]} to accept writes again: {now - struck:.0f} of {limit:.0f} s"
             wait.tell(detail, len(writers) - len(stuck), len(writers))
-        elif now - since > STEADY:
+        elif now - max(since, began) > STEADY + slack:  # a fault that took long to cause may only just have begun
             return max(0.0, since - struck)
     return None
 

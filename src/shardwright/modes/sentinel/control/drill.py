@@ -13,10 +13,11 @@ from shardwright.errors import ShardwrightError
 from shardwright.model.drill import DrillOutcome, DrillTarget
 from shardwright.model.report import Finding, Report
 from shardwright.modes.drills.control.write_accounting import MemberClient, Writer
-from shardwright.modes.drills.control.writers import CALL_SECONDS, PREFIX, TTL, break_and_repair, read_back
+from shardwright.modes.drills.control.writers import PREFIX, STEP_TRIPS, TTL, break_and_repair, call_seconds, read_back
 from shardwright.modes.drills.findings import drill_findings, require_healthy
 from shardwright.modes.mode import DrillOrder
 from shardwright.modes.replication.control.await_saved import await_saved_for_proof
+from shardwright.modes.replication.control.distance import distance
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.control.converge import await_whole, converge
 from shardwright.modes.sentinel.control.observe import observe
@@ -53,8 +54,9 @@ def _run(topology: Topology, context: RunContext, order: DrillOrder, target: Dri
     name, primary = topology.primary_name, target.nodes[0]
     down_after, limit = _times(topology)
     members = sorted(topology.nodes, key=lambda seat: seat != primary)
+    round_trip = distance(members, context.transport, context.clock)
     with closing(order.transport()) as transport:
-        client = MemberClient(transport, members, context.clock, ttl=TTL, timeout=CALL_SECONDS)
+        client = MemberClient(transport, members, context.clock, ttl=TTL, timeout=call_seconds(round_trip))
         writer = Writer(client, f"{PREFIX}{order.run}")
         recovery = break_and_repair(
             target,
@@ -64,6 +66,7 @@ def _run(topology: Topology, context: RunContext, order: DrillOrder, target: Dri
             context,
             limit,
             lambda: await_whole("drill", limit, topology, context),
+            round_trip,
         )
     leading = observe(topology, context.transport).primary
     told, left = read_back(name, writer, leading, context.transport, recovery.struck)
@@ -71,7 +74,7 @@ def _run(topology: Topology, context: RunContext, order: DrillOrder, target: Dri
         target,
         (told,),
         down_after,
-        order.interval,
+        order.interval + STEP_TRIPS * round_trip,
         recovery.served_after,
         recovery.whole_after,
         recovery.lacking,
