@@ -60,7 +60,8 @@ reload) reload ;;
 *)
     rm -f events worker.pid
     mkfifo events && note_script && echo "$$" >server.pid || exit 1
-    watch_workers <events &
+    # The watcher ends after haproxy, and haproxy waits for all its children. So it must not be one of them.
+    (watch_workers <events &)
     exec "$program" -W -db -f haproxy.cfg >events
     ;;
 esac

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import time
@@ -13,7 +14,7 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.processes import kill_working_in
+from tests.kit.processes import kill_working_in, working_in
 from tests.kit.repeating import repeating
 from tests.kit.sentinels import PASSWORD, Machine, machine_in
 from tests.kit.servers import bundled_binary
@@ -137,3 +138,8 @@ def test_clients_are_closed_once_most_sentinels_have_been_silent_for_down_after(
             with pytest.raises(redis.ConnectionError):
                 earlier.blpop("nothing")
             assert proxy.leads_to() == 0
+
+
+def test_the_proxy_ends_on_a_signal_to_its_main_process(proxy: Proxy) -> None:
+    os.kill(int(proxy.script.with_name("server.pid").read_text()), signal.SIGTERM)
+    wait_for(lambda: not working_in(proxy.script.parent), "haproxy and its workers have ended")
