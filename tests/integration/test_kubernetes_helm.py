@@ -64,6 +64,18 @@ def test_helm_installs_grows_and_keeps_the_data(release: Release) -> None:
 
 
 @pytest.mark.long
+def test_a_growth_that_needs_consent_makes_no_pod(release: Release) -> None:
+    write(release.pods, 3)
+    release.run("install")
+    servers = release.pods.uids()
+    write(release.pods, 7)
+    release.finish(release.start_with_values("upgrade"))
+    wait_for(lambda: release.status().get("phase") == "Blocked", limit=200)
+    assert "moves-most-slots@" in release.status()["hint"]
+    assert release.pods.uids() == servers
+
+
+@pytest.mark.long
 def test_helm_shrinks_and_the_volumes_outlive_a_removal(release: Release) -> None:
     """The steps of docs/helm.md."""
     pods = release.pods

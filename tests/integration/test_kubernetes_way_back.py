@@ -211,3 +211,6 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
         pods.write(cluster)
         does("deploy . --from-backup moving/cache-2*")
         assert lost_writes(pods.address(), KEYS) == 0
+
+        pods.write(("engine:", "replicas: 0\nshards: 7\nengine:"))
+        refuses("--allow moves-most-slots")
