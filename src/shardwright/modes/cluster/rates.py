@@ -35,7 +35,11 @@ class Rate:
 BY_KEY = Rate(2_500, 13_000, 60e6, trips=13, window_slots=128, window_keys=50_000)
 """The slowest of three runs, December 2026, load 2."""
 ELEMENTS_BY_KEY = 500_000
-"""Elements of one hash or (sorted) set that move in a second: the target builds it, and the source frees it, one by one."""
+"""Elements of one hash or (sorted) set that move in a second: the target builds it, and the source frees it, one by one.
+
+With a million elements, Redis 7.0 moved 760,000 (hash) to 1,200,000 (sorted set), in one run on a busy machine. This value
+decides about a hazard, so it has a margin.
+"""
 ATOMIC = Rate(5_700, 48_000, 35e6, trips=4, window_keys=100_000)
 IMPORTED = Rate(14_500, 130_000, 310e6, trips=8, window_bytes=32e6)
 """Redis 8.8, the slowest of three runs, December 2026, load 1. The keys are from `benchmarks.moving`, with replicas."""
