@@ -94,14 +94,17 @@ def test_a_full_cache_is_restored_by_keys(tmp_path, engine):
         for primary in primaries(local):
             primary.flushall()
             primary.config_resetstat()
-        output = succeeds(local, "restore", ".", "--from", "backups", "--allow", "serves-partial-data")
+        restore = ["restore", ".", "--from", "backups"]
+        if engine != "bundled":
+            restore += ["--server", str(release_or_skip("redis", engine))]
+        output = succeeds(local, *restore, "--allow", "serves-partial-data")
         assert "evicted" in output
         assert_back(local, keys, 0.85)
 
         primaries(local)[1].shutdown(nosave=True)
         shutil.rmtree(local.base / f"data/{local.name}/{local.ports[1]}")
         (local.base / f"config/{local.name}/{local.ports[1]}.expected").unlink()
-        succeeds(local, "restore", ".", "--from", "backups", "--into", "lost-shards", "--allow", "loses-shard")
+        succeeds(local, *restore, "--into", "lost-shards", "--allow", "loses-shard")
         assert_back(local, keys, 0.75)
 
 
