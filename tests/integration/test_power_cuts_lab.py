@@ -30,7 +30,7 @@ class Case:
 
 CASES = {
     "stale-replica": Case(Setup("sentinel", "xfs"), History(down="replica", down_for=1), "lost"),
-    "zeros": Case(Setup("cluster", "ext4"), History(), "down", "zeros"),
+    "zeros": Case(Setup("cluster", "ext4"), History(other_syncs=True), "down", "zeros"),
     "empty-nodes-conf": Case(Setup("cluster", "xfs"), History(second_cut=7), "down", "empty nodes.conf"),
     "dead-host": Case(
         Setup("cluster", persistence="snapshots"), History(fate="never", victim="primary"), "down-after-deploy"

@@ -50,6 +50,7 @@ class History:
         change: a deploy before the cut: `roll`, `rotate`, `grow`, or another kind of persistence.
         lines: the cut comes after so many lines about the deploy's work; with 0, after its end.
         pause: the time from the last sync or deploy to the cut.
+        other_syncs: another program syncs a file just before the cut. ext4 then stores the new lengths of all files.
         boots: when each host gets power again.
         fate: one host comes `late`, comes `never`, or is `reinstalled`,
         late_by: and how late.
@@ -63,6 +64,7 @@ class History:
     change: str = ""
     lines: int = 0
     pause: float = 0.5
+    other_syncs: bool = False
     boots: tuple[float, ...] = (0, 0, 0)
     fate: str = ""
     late_by: float = 0

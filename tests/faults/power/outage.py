@@ -122,6 +122,8 @@ class Outage:
                 self._change()
             if not history.lines:
                 time.sleep(history.pause)
+            if history.other_syncs:
+                project.sync_other_file()
             project.note("POWER CUT")
             self.lab.cut_power(*(host for host in project.hosts if host.machine.supervisor()))
             if self.command:

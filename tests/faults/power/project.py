@@ -93,6 +93,12 @@ class Project:
             with suppress(FileNotFoundError), path.open("rb") as file:  # a rewrite deletes the old one
                 os.fdatasync(file)
 
+    def sync_other_file(self):
+        for host in self.hosts:
+            with (host.machine.disk.path / "other.log").open("ab", buffering=0) as log:
+                log.write(b"a line\n")
+                os.fsync(log)
+
     def copy_disks(self, target):
         """Copy the files of hosts that are off to `target`/ADDRESS/config and `target`/ADDRESS/data."""
         for host in self.hosts:
