@@ -6,6 +6,7 @@ from functools import partial
 from types import SimpleNamespace
 
 import pytest
+import redis
 from tests.kit.environments import CANARY
 from tests.kit.pods import import_engine, pods_of
 from tests.kit.sentinel_pods import MODE, SentinelPods
@@ -37,6 +38,13 @@ def assert_series_passes_the_api_server(pods, pod):
         assert transport.ask({seat: series}, timeout=300)[seat][1::2] == [b"%d" % n for n in range(1_000)]
 
 
+def is_primary(server):
+    try:
+        return server.role()[0] == "master"
+    except redis.ConnectionError:  # a Sentinel disconnects the clients of each server whose role it sets
+        return False
+
+
 def test_a_deleted_pod_waits_for_a_successor_and_runs_follow_its_save_and_its_load(kubernetes, tmp_path):
     if kubernetes.lab is None:
         pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
@@ -58,7 +66,7 @@ def test_a_deleted_pod_waits_for_a_successor_and_runs_follow_its_save_and_its_lo
         slow_down(primary, save=40)
         begin_full_copy(primary, "filler")
         pods.kubectl("delete", "pod", name, "--wait=false")
-        wait_for(lambda: any(one.role()[0] == "master" for one in servers.values()), "a replica takes over", 300)
+        wait_for(lambda: any(map(is_primary, servers.values())), "a replica takes over", 300)
         assert "waiting for a replica" in pods.kubectl("logs", name, "--container=server")
 
         output = made.deploy()
