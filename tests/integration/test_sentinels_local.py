@@ -27,6 +27,7 @@ from tests.kit.environments import CANARY, NEXT, ROOT, Environment, Result, logs
 from tests.kit.metrics import EXPORTER, alert_metrics, labels, scrape
 from tests.kit.ports import block
 from tests.kit.processes import kill_working_in
+from tests.kit.releases import release_or_skip
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
@@ -557,8 +558,8 @@ users:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("engine", ["bundled", "redis"])
 def test_a_handover_with_tls_and_users_needs_no_sentinel_beside_the_primary(tmp_path: Path, engine: str) -> None:
-    if engine == "redis" and not Path("/usr/bin/redis-server").exists():
-        pytest.skip("the package redis-server is missing, and the deploy would install it on this machine")
+    if engine == "redis":
+        engine = f"{{product: redis, program: {release_or_skip('redis', '8.8')}}}"
     with block(4) as ports:
         made, ca = Deployment(tmp_path, ports), tmp_path / "tls/ca.crt"
         made.write(made.spec(f"{USERS}\ntls: true\nreplicas: 3", down_after=20).replace("bundled", engine))
