@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
+import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -135,6 +137,15 @@ def terminating() -> Iterator[None]:
         signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a terminal that closes may send it twice
         raise Terminated(number)
 
+    def repeat_signal(dropped: sys.UnraisableHookArgs) -> None:
+        # Python drops an exception that is raised inside a finalizer, and the run would go on.
+        if isinstance(dropped.exc_value, KeyboardInterrupt):
+            number = signal.SIGTERM if isinstance(dropped.exc_value, Terminated) else signal.SIGINT
+            threading.Timer(0.05, os.kill, (os.getpid(), number)).start()
+        else:
+            usual_hook(dropped)
+
+    usual_hook, sys.unraisablehook = sys.unraisablehook, repeat_signal
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
     signal.signal(signal.SIGTERM, terminate)
     if before[signal.SIGHUP] is not signal.SIG_IGN:
@@ -142,5 +153,6 @@ def terminating() -> Iterator[None]:
     try:
         yield
     finally:
+        sys.unraisablehook = usual_hook
         for number, handler in before.items():
             signal.signal(number, handler)
