@@ -28,7 +28,8 @@ watch_workers() {
             [ "$server" = "${primary:-$server}" ] || end_earlier_workers
             primary=$server
             ;;
-        *' is DOWN'*'code: 503'*) end_earlier_workers ;;
+        # An earlier worker may answer the first checks of a new one. Then the replicas go down with this code, too.
+        *' is DOWN'*'code: 503'*) [ "$server" != "${primary:-$server}" ] || end_earlier_workers ;;
         esac
     done
 }
