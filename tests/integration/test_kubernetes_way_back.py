@@ -214,3 +214,6 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
 
         pods.write(("engine:", "replicas: 0\nshards: 7\nengine:"))
         refuses("--allow moves-most-slots")
+        exposed = ("  storage:", "  expose: {type: NodePort, sourceRanges: [10.0.0.0/8]}\n  storage:")
+        pods.write(cluster, labelled, exposed)
+        refuses("--allow restarts-without-replica")

@@ -176,9 +176,6 @@ class PodSite:
         for change in rollout.changes:
             if change.manifest.name.startswith(growing_sets):
                 continue
-            # The plan needs the outer addresses of running pods, and only `prepare` gets new ones.
-            if change.manifest.exposes and not change.fields:
-                return None
             # A consent that nobody gives must not keep the reconciler from replacing a deleted object.
             if platform.unattended and not change.fields:
                 return None
