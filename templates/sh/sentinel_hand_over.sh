@@ -56,6 +56,8 @@ fail_over() { # logs how it went
 # Sentinels promote a replica without telling the primary. So writes wait meanwhile. A failure does not end the pause: a replica
 # may still be promoted.
 fail_over_paused() {
+    to_server 'INFO commandstats'
+    ! has '^cmdstat_brpop:' || within 5 pause_between_fetches || true
     to_server 'CLIENT PAUSE 60000 WRITE' 'INFO replication'
     reached=$(field master_repl_offset)
     ! has '^-' && [ -n "$reached" ] || return 1
@@ -76,6 +78,14 @@ fail_over_paused() {
     fi
     [ -z "$usual_settings" ] || (to_server "CONFIG SET$usual_settings")
     [ -n "$heir" ]
+}
+
+# Celery loses a job that it has popped, and not stored again yet. See job_fetches.py.
+pause_between_fetches() {
+    to_server 'CLIENT PAUSE 60000 WRITE' 'CLIENT LIST TYPE normal'
+    has ' idle=[0-3] flags=[^b ]* .* cmd=brpop ' || return 0
+    to_server 'CLIENT UNPAUSE'
+    return 1
 }
 
 # A ping that the new primary has not got would cost the other replicas a full copy. And when they leave, writes must keep waiting

@@ -38,22 +38,17 @@ class JobQueue:
         assert [process.poll() for process in self.processes] == [None, None], f"{self.directory.name}: {log[-2000:]}"
         assert not re.findall(r".*(?:UNBLOCKED|NOREPLICAS|READONLY|read only replica).*", log), self.directory.name
 
-    def await_jobs(self, *, lossless: bool = False) -> None:
-        """Wait until a new job has run, and all that were sent before.
-
-        Celery pops a job, and stores it again by a second command. If the connection closes in between, that one job is
-        lost, whatever the server does. BullMQ may lose none, nor may Celery if `lossless` is set.
-        """
+    def await_jobs(self) -> None:
+        """Wait until a new job has run, and all that were sent before."""
 
         def numbers(name: str) -> set[str]:
             self.require_running()
             return self.numbers(name)
 
         earlier = numbers("sent")
-        name, log = self.directory.name, self.directory / "log"
+        name = self.directory.name
         wait_for(lambda: numbers("done") - earlier, f"{name} runs a new job", limit=LIMIT)
-        celery_reconnects = 0 if lossless else log.read_text().count("Connection to broker lost")
-        wait_for(lambda: len(earlier - numbers("done")) <= celery_reconnects, f"{name} has run all jobs", limit=LIMIT)
+        wait_for(lambda: earlier <= numbers("done"), f"{name} has run all jobs", limit=LIMIT)
 
 
 @contextmanager

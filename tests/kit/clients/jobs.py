@@ -36,7 +36,12 @@ def job(number):
 
 
 def store_when_released(*arguments, store=QoS.append):
-    """While the file `hold` exists, the worker waits between its pop of a job and the command that stores it again."""
+    """While the file `hold` exists, the worker waits between its pop of a job and the command that stores it again.
+
+    While `slow` exists, that takes most of its time.
+    """
+    if Path("slow").exists():
+        time.sleep(0.13)
     while Path("hold").exists():
         Path("held").touch()
         time.sleep(0.02)

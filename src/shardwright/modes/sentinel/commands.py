@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from shardwright.model.login import Login
 from shardwright.model.plan import Configure, ForceFullResync, Promote, Replicate, Step
 from shardwright.model.seat import Seat
@@ -82,9 +84,21 @@ def fail_over(name: str) -> Command:
     return ("SENTINEL", "FAILOVER", name)
 
 
+def greeting(peer: Mapping[str, str], name: str, primary: tuple[str, int], epoch: int, primary_epoch: int) -> Command:
+    """The message by which the Sentinel `peer` tells another one its epoch, and that of the primary `name`."""
+    fields = (peer["ip"], peer["port"], peer["runid"], epoch, name, *primary, primary_epoch)
+    return ("PUBLISH", "__sentinel__:hello", ",".join(map(str, fields)))
+
+
 def set_option(name: str, option: str, value: str | int) -> Command:
     """Change an option that a Sentinel has for the primary `name`."""
     return ("SENTINEL", "SET", name, option, value)
+
+
+def follow(primary: Seat, addresses: Addresses) -> tuple[Command, ...]:
+    """Give a replica another primary."""
+    at = addresses.endpoint(primary)
+    return ("REPLICAOF", at.host, at.port), SAVE_SETTINGS
 
 
 def step_down(successor: Seat, addresses: Addresses) -> tuple[Command, ...]:

@@ -156,7 +156,6 @@ def parse_known(reply: Reply) -> dict[Address, Known]:
         _address(row): Known(
             lost=not {*row.get("flags", "").split(",")} <= _ANSWERING,
             priority=number(row, "slave-priority"),
-            read=number(row, "info-refresh"),
             met=row.get("runid") != "",
             silent=number(row, "last-ok-ping-reply"),
             follows=_primary_of(row),

@@ -109,7 +109,6 @@ class Known:
     Attributes:
         lost: whether the Sentinel gets no answer from it.
         priority: the priority of a replica. The available replica with the lowest value becomes the next primary.
-        read: milliseconds since the Sentinel last read the INFO of a replica.
         met: whether it has ever answered. Until then, the Sentinel has only heard of it from the primary.
         silent: milliseconds since it last answered; if it never has, since the Sentinel learned of it.
         follows: the primary that a replica last named; None if it last called itself a primary.
@@ -117,7 +116,6 @@ class Known:
 
     lost: bool = False
     priority: int = 100
-    read: int = 0
     met: bool = True
     silent: int = field(default=0, compare=False)
     follows: Address | None = field(default=None, compare=False)
@@ -184,6 +182,7 @@ class State:
         standalone: whether there is a single server. It counts as the primary, though no Sentinel names it.
         unmanaged: servers and Sentinels that no deploy has started. If they are `outdated`, they are taken over.
         storage_losses: servers that would come back from a restart without their data files, and why.
+        own_settings: the settings that each server should have beside those of all.
     """
 
     servers: Mapping[Seat, ServerView]
@@ -197,6 +196,7 @@ class State:
     standalone: bool = False
     unmanaged: frozenset[Seat] = frozenset()
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
+    own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def links(self) -> dict[Seat, Seat]:

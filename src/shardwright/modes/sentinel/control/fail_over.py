@@ -4,6 +4,9 @@ Sentinels promote a replica, and tell the old primary later. So `send_failover` 
 replica has all earlier writes and is the primary, and the other Sentinels and the proxies know that. Then it makes the
 old primary a replica and closes its client connections.
 
+Left alone, the leading Sentinel would notice the promotion up to a second later, and list the old primary for another second
+for each replica. So `send_failover` tells the replicas and the Sentinels itself.
+
 Valkey's ``COORDINATED`` failover is not used. It demotes the primary while clients are connected, so they get
 ``UNBLOCKED`` and ``READONLY``. Workers such as Celery's end on these errors, but survive a closed connection.
 """
@@ -17,9 +20,10 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.commands import SAVE_SETTINGS, fail_over, shorten_pause, step_down
-from shardwright.modes.sentinel.parsing import parse_known
-from shardwright.modes.sentinel.state import Address, State
+from shardwright.modes.sentinel.commands import SAVE_SETTINGS, fail_over, follow, shorten_pause, step_down
+from shardwright.modes.sentinel.control.greetings import Greetings
+from shardwright.modes.sentinel.control.job_fetches import has_workers, pause_between_fetches
+from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.commands import RELEASE_WRITES, config_set, hold_writes
@@ -34,12 +38,8 @@ FENCED = 600
 """Length of the pause once a replica may be promoted. If this run dies then, the old primary must accept no write."""
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
-MOMENT = 600
-"""When to start a failover, in ms after a Sentinel polled a replica. It then ends just before the next poll."""
-MOMENT_LIMIT = 12.0
-"""Seconds to wait for that moment. It comes every 10 s."""
 NEWS_LIMIT = 2.0
-"""Seconds to wait until the other Sentinels name the new primary. A client that asks earlier comes back to the old one."""
+"""Seconds to wait until the Sentinels name the new primary. A client that asks earlier comes back to the old one."""
 PROXY_CHECKS = 3.0
 """Seconds in which a proxy notices the new primary. This run can't ask those in pods or on loopback."""
 PROXY_LIMIT = 6.0
@@ -47,6 +47,7 @@ PROXY_LIMIT = 6.0
 WHILE_PAUSED = {"repl-ping-replica-period": "3600", "min-replicas-to-write": "0"}
 """Settings of the old primary. A ping that the new one has not got would cost all others a full copy. And when its
 replicas leave, writes must keep waiting instead of failing with ``NOREPLICAS``."""
+_PAUSE = hold_writes(round(HELD * 1000))
 REPLICATION: Command = ("INFO", "replication")
 
 
@@ -56,13 +57,16 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
     Returns when the new primary accepts writes.
     """
     sentinel = leading_sentinel(topology)
-    _await_moment(sentinel, state.servers[step.node].at, topology, context)
-    others = [seat for seat in topology.sentinels if seat != sentinel]
-    named = _named_primaries(others, topology, context)
+    named = _named_primaries(topology.sentinels, topology, context)
+    greetings = Greetings(state.watches, topology.primary_name, context.transport)
+    spares_workers = has_workers(step.primary, context)
     usual_settings = _usual_settings(step.primary, context)
-    started = context.clock.now()
     begun = promoted = False
     try:
+        if spares_workers and not pause_between_fetches(step.primary, _PAUSE, context):
+            detail = "workers pop jobs without a break: Celery can lose those that it is fetching"
+            context.progress(ProgressEvent(Moment.WAITING, "fail over", detail))
+        started = context.clock.now()
         paused = _pause(step.primary, context)
         if refused := paused.detail if isinstance(paused, Silence) else _failure(paused):
             return f"{step.primary} did not pause writes: {refused}"
@@ -81,7 +85,13 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
         if not _await(lambda: _role(step.node, context) == "master", limit, step, context):
             return f"{step.node} did not become the primary within {limit:.0f} s"
         promoted = True
-        _await(lambda: named.isdisjoint(_named_primaries(others, topology, context)), NEWS_LIMIT, step, context)
+        _attach_replicas(step, state, context)
+        # The failover itself usually has the next epoch, and its leader takes only a higher one.
+        epoch = 2 + max(watch.epoch for watch in state.watches.values())
+        greetings.send(epoch, state.servers[step.node].at, epoch)
+        _await(
+            lambda: named.isdisjoint(_named_primaries(topology.sentinels, topology, context)), NEWS_LIMIT, step, context
+        )
         if topology.proxied:
             _await_proxies(step, topology, state, context)
         detail = f"writes waited for {context.clock.now() - started:.1f} s"
@@ -97,6 +107,18 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
         else:
             ending = [*restore, RELEASE_WRITES]
         _insist(step.primary, ending, context)
+
+
+def _attach_replicas(step: Failover, state: State, context: RunContext) -> None:
+    """Let the other replicas follow the new primary, which may accept no write without one."""
+    replicas = [seat for seat, view in state.servers.items() if view.primary == state.servers[step.primary].at]
+    if others := [seat for seat in replicas if seat != step.node]:
+        context.transport.ask(dict.fromkeys(others, follow(step.node, context.transport)), timeout=TIMEOUT)
+        _await(lambda: _takes_writes(step.node, context), NEWS_LIMIT, step, context)
+
+
+def _takes_writes(primary: Seat, context: RunContext) -> bool:
+    return _told(primary, context).get("min_slaves_good_slaves") != "0"
 
 
 def _usual_settings(primary: Seat, context: RunContext) -> dict[str, str]:
@@ -119,9 +141,6 @@ def _await_proxies(step: Failover, topology: Topology, state: State, context: Ru
     checked = context.clock.now() + PROXY_CHECKS
     old_run = state.servers[step.primary].run_id.encode()
 
-    def takes_writes() -> bool:
-        return _told(step.node, context).get("min_slaves_good_slaves") != "0"
-
     def have_moved() -> bool:
         answers = context.transport.ask(dict.fromkeys(topology.proxies, (("INFO", "server"),)), timeout=TIMEOUT)
         replies = [answer[0] for answer in answers.values() if not isinstance(answer, Silence)]
@@ -131,7 +150,7 @@ def _await_proxies(step: Failover, topology: Topology, state: State, context: Ru
         return len(infos) == len(topology.all_servers) or context.clock.now() >= checked
 
     # If the new primary needs the old one as its replica, waiting would only prolong its errors.
-    if _await(takes_writes, NEWS_LIMIT, step, context):
+    if _await(lambda: _takes_writes(step.node, context), NEWS_LIMIT, step, context):
         _await(have_moved, PROXY_LIMIT, step, context)
 
 
@@ -143,32 +162,17 @@ def _named_primaries(sentinels: Iterable[Seat], topology: Topology, context: Run
     return {(watch["ip"], watch["port"]) for watch in watches if "ip" in watch}
 
 
-def _await_moment(sentinel: Seat, heir: Address, topology: Topology, context: RunContext) -> None:
-    """Wait for the moment at which a failover pauses writes the least, while clients still write.
-
-    Writes continue only when the Sentinel has seen the promotion, and during a failover it looks once a second.
-    """
-    for _ in Wait(context.clock, MOMENT_LIMIT):
-        answer = _ask(sentinel, ("SENTINEL", "REPLICAS", topology.primary_name), context)
-        known = None if isinstance(answer, Silence) else parse_known(answer[0]).get(heir)
-        if known is None:
-            return
-        if known.read <= MOMENT:
-            context.clock.sleep((MOMENT - known.read) / 1000)  # the poll was just now, so the moment is known
-            return
-
-
 def _await(done: Callable[[], bool], limit: float, step: Failover, context: RunContext) -> bool:
     """Wait until `done` is true, and keep writes paused meanwhile. Returns False after `limit` seconds."""
-    for _ in Wait(context.clock, limit, pause=0.02):
-        _pause(step.primary, context)
+    for _ in Wait(context.clock, limit, pause=0.01):
         if done():
             return True
+        _pause(step.primary, context)
     return False
 
 
 def _pause(primary: Seat, context: RunContext) -> Answer:
-    return _ask(primary, hold_writes(round(HELD * 1000)), context)
+    return _ask(primary, _PAUSE, context)
 
 
 def _ask(seat: Seat, command: Command, context: RunContext) -> Answer:
