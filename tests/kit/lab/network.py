@@ -51,6 +51,11 @@ class Network:
         """The bridge device."""
         return f"swl{self.index}"
 
+    @property
+    def far_bridge(self) -> str:
+        """The bridge behind a `Link`. Its alias lists the numbers of its hosts."""
+        return f"{self.bridge}far"
+
     def address(self, number: int) -> str:
         """The address of host `number` (from 1)."""
         return f"10.213.{self.index}.{FIRST_HOST + number}"
@@ -91,6 +96,7 @@ class Network:
             if name.startswith(f"{self.bridge}-h"):
                 run("ip", "netns", "delete", name, check=False)
         run("ip", "link", "delete", self.bridge, check=False)
+        run("ip", "link", "delete", self.far_bridge, check=False)
         for table, chain, rule in self._rules():
             while run("iptables", "-w", "-t", table, "-D", chain, *rule, check=False).returncode == 0:
                 pass
@@ -100,6 +106,7 @@ class Network:
         return [
             ("nat", "POSTROUTING", ["-s", self.subnet, "!", "-d", self.subnet, *tag, "-j", "MASQUERADE"]),
             ("filter", "FORWARD", ["-i", self.bridge, *tag, "-j", "ACCEPT"]),
+            ("filter", "FORWARD", ["-i", self.far_bridge, *tag, "-j", "ACCEPT"]),
             ("filter", "FORWARD", ["-o", self.bridge, *tag, "-j", "ACCEPT"]),
         ]
 
@@ -110,7 +117,9 @@ class Network:
         run("ip", "netns", "add", space)
         peer = ["peer", "name", "eth0", "netns", space, "address", self.hardware_address(number)]
         run("ip", "link", "add", port, "type", "veth", *peer)
-        run("ip", "link", "set", port, "master", self.bridge, "up")
+        far_hosts = Path(f"/sys/class/net/{self.far_bridge}/ifalias")
+        is_far = far_hosts.exists() and str(number) in far_hosts.read_text().split()
+        run("ip", "link", "set", port, "master", self.far_bridge if is_far else self.bridge, "up")
         lines = (
             "link set lo up",
             f"address add {self.address(number)}/24 dev eth0",
