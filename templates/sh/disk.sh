@@ -69,21 +69,29 @@ synced_nodes() { # DATA
 # Keeps the data files in a new directory under `aside`, as hard links, so that a full copy does not delete them. Sets `kept` to it.
 # The directory gets its name only when it is complete. It replaces sets of the same files, so a crash loop makes only one.
 keep_files() {
-    kept=$data/aside/$(date -u +%Y%m%dT%H%M%SZ)
-    while [ -e "$kept" ]; do kept=$kept+; done
+    name_set
     fresh=$data/aside/.new
-    rm -rf "$fresh" && mkdir -p "$fresh" && data_facts "$data" "$appendonly" >"$fresh/facts" || return 1
-    for file in "$data/dump.rdb" "$data/appendonly.aof" "$data"/appendonlydir/*; do
-        [ -f "$file" ] || continue
-        case $file in */appendonlydir/*) mkdir -p "$fresh/appendonlydir" || return 1 ;; esac
-        ln "$file" "$fresh/${file#"$data"/}" || return 1
-    done
-    [ ! -d "$fresh/appendonlydir" ] || sync -d "$fresh/appendonlydir" || return 1
+    rm -rf "$fresh" && mkdir -p "$fresh" && data_facts "$data" "$appendonly" >"$fresh/facts" && link_files "$fresh" || return 1
     sync -d "$fresh/facts" "$fresh" && mv "$fresh" "$kept" && sync -d "$data/aside" "$data" || return 1
     for folder in "$data"/aside/*; do
         [ "$folder" = "$kept" ] || ! is_current "$folder" || remove_set "$folder"
     done
     return 0
+}
+
+name_set() { # sets `kept`
+    kept=$data/aside/$(date -u +%Y%m%dT%H%M%SZ)
+    while [ -e "$kept" ]; do kept=$kept+; done
+}
+
+link_files() { # DIRECTORY
+    mkdir -p "$1" || return 1
+    for file in "$data/dump.rdb" "$data/appendonly.aof" "$data"/appendonlydir/*; do
+        [ -f "$file" ] || continue
+        case $file in */appendonlydir/*) mkdir -p "$1/appendonlydir" || return 1 ;; esac
+        ln "$file" "$1/${file#"$data"/}" || return 1
+    done
+    [ ! -d "$1/appendonlydir" ] || sync -d "$1/appendonlydir"
 }
 
 is_current() { # DIRECTORY under `aside`: whether all its data files are still those of the server

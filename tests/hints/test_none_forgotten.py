@@ -32,6 +32,7 @@ ELSEWHERE = {
     "integration/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": "data-path-changed",
     "integration/test_hosts_local.py::test_damaged_data_is_kept_aside_and_given_back_by_another_member": "data-damaged",
     "integration/test_inventory_lab.py::test_sentinels_from_a_pyinfra_inventory": "host-vanished",
+    "integration/test_two_sites_lab.py::test_the_hint_gives_each_shard_its_second_site": "domain-shared",
     "integration/test_shared_backups.py::test_each_keeps_and_gets_its_own_backups": "backup-of-another",
     "integration/test_newest_copy.py::"
     "test_replicas_take_over_from_all_silent_primaries_and_these_follow_later": "shard-data",

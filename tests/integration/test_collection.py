@@ -114,6 +114,7 @@ def test_each_variable_in_the_readme_of_a_role_is_accepted_as_its_parameter(plac
     values = {
         "restart": True,
         "rebalance_primaries": True,
+        "rebalance_replicas": True,
         "resume": True,
         "apt_lock_wait": 1,
         "keep": 1,

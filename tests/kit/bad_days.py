@@ -269,6 +269,12 @@ class BadDay:
             self._replicate()
             self._effect()
 
+    def raise_epochs(self, _context, _heirs) -> str:
+        return ""  # silent members are off here, so they elect nobody
+
+    def await_service(self, _context, *, is_chosen: bool) -> str:
+        return "" if self.serves else "no primary answers"
+
     def deploy(self, *_arguments, **_options) -> None:
         """The plan promotes only a replica that it can rank above all others."""
         if silent := [one for one in self.members if not one.up]:

@@ -115,6 +115,7 @@ OF_SERVERS = {
     "replicas": values("replicas", 2, 0),
     "leaving": values("hosts.0.leaving", True),
     "zones": way(*({"spread": "zone", "hosts.0.zone": zone, "hosts.1.zone": zone} for zone in "ac")),
+    "primary zone": values("primary_zone", "a", "b"),
     "racks": way({"spread": "rack", "hosts.0.rack": "r2"}, {"spread": "none", "hosts.0.rack": "r3", "replicas": 2}),
 }
 """Fields that decide what the servers do, and which of them serve."""

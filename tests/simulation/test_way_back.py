@@ -193,5 +193,7 @@ def test_a_change_that_was_killed_can_be_undone(name: str) -> None:
     for effects in (1, 3, 4, 8, 21):
         with suppress(Killed):
             hosts.deploy(ways_back.OF_SERVERS[name].steps[0], killed_after=effects)
+        if name == "primary zone":  # no server shows that a failover was requested, so no run can wait for it
+            hosts.cluster.clock.sleep(0.5)
         hosts.deploy({})
         assert hosts.picture() == before, f"killed after {effects} effects"

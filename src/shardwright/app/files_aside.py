@@ -28,8 +28,14 @@ _HINT = (
 
 
 def newer_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
-    """A warning for each set of files with writes that the primary has started without."""
+    """A warning for each set of files with writes that the primary has started without, or was promoted without."""
     for shard in shards:
+        for member in shard.members:
+            for path in sorted(member.replaced):
+                text = (
+                    f"{member.name} was replaced as a primary while it was cut off. It keeps its last writes in {path}"
+                )
+                yield Finding("newer-files-aside", Severity.WARNING, member.name, text, _HINT)
         for member in shard.replicas:
             for path, position in member.aside.items():
                 if was_missed(position, shard.primary.loaded):
@@ -79,7 +85,7 @@ def _uncompared_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
         for member in shard.members:
             for path, position in member.aside.items():
                 is_known = member is not shard.primary and was_missed(position, shard.primary.loaded)
-                if not (is_known or path in member.reported or _was_loaded(position, shard.primary)):
+                if not (is_known or path in member.reported | member.replaced or _was_loaded(position, shard.primary)):
                     text = f"{member.name} keeps earlier files in {path}; if writes are missing, look for them there"
                     yield Finding("shard-data", Severity.INFO, member.name, text, _HINT)
 

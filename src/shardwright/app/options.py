@@ -65,7 +65,7 @@ class Option:
 
 _EMPTY_IS_UNSET = (
     *("allow", "apt_lock_wait", "bandwidth", "deep", "drill_target", "from_backup", "identity"),
-    *("into", "primary", "rebalance_primaries", "reports", "server"),
+    *("into", "primary", "rebalance_primaries", "rebalance_replicas", "reports", "server"),
 )
 """An empty value of the others is refused: without `plan`, `signers` or `keys`, a run would do more or check less."""
 
@@ -178,6 +178,9 @@ OPTIONS: Mapping[str, Option] = {
     "restart": Option(_SWITCH, "", "Whether to restart servers that need it, if that is safe."),
     "rebalance_primaries": Option(
         _SWITCH, "", "Spread primaries evenly over zones, racks and hosts, by manual failovers."
+    ),
+    "rebalance_replicas": Option(
+        _SWITCH, "", "Swap replicas until each shard is in two zones. Each takes a full copy."
     ),
     "primary": Option(_TEXT, "SERVER", "Make this server the primary. In a cluster, only if copies differ."),
     "servers": Option(Kind(_servers, "list"), "SERVER", "Only these servers, Sentinels or hosts.", "all"),

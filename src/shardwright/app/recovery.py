@@ -15,6 +15,7 @@ from dataclasses import replace
 from functools import reduce
 from operator import or_
 
+from shardwright.app import split
 from shardwright.app.files_aside import newer_files
 from shardwright.app.restore_hints import hints_of
 from shardwright.app.session import Session
@@ -33,7 +34,14 @@ from shardwright.modes.phase_frame import timed_out
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
 from shardwright.modes.replication.control.last_writes import await_loaded
 from shardwright.modes.replication.control.survey import stopped_servers
-from shardwright.modes.replication.recovery import Recovery, described, given_up, recover, recover_cache, unclear
+from shardwright.modes.replication.recovery import (
+    Recovery,
+    described,
+    given_up,
+    recover,
+    recover_cache,
+    unclear,
+)
 from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 from shardwright.waiting import Wait
@@ -214,10 +222,21 @@ def rescue(session: Session, obstacle: ShardwrightError, before_change: Callable
 
     If that takes a consent or a choice, the hint of `obstacle` says so.
     """
-    recoveries = _rescued(session, obstacle)
-    if not recoveries:
-        return False
-    before_change(session)
+    surveyed = _survey_after(session, obstacle)
+    recoveries = _rescued(session, obstacle, surveyed)
+    keeps_primary = split.keeps_cut_off_primary(session, obstacle, surveyed)
+    if recoveries or keeps_primary:
+        before_change(session)
+        _bring_up(session, obstacle, recoveries)
+    if keeps_primary:
+        split.note_return(obstacle, split.raise_epochs(session, ()))
+    # After `SHARD_DOWN`, the run goes on to its proof.
+    if surveyed and _may_discard(session) and not _in_pods(session) and obstacle.code not in SHARD_DOWN:
+        split.tell_service(session, obstacle, is_chosen=bool(recoveries or keeps_primary))
+    return bool(recoveries)
+
+
+def _bring_up(session: Session, obstacle: ShardwrightError, recoveries: Sequence[Recovery]) -> None:
     names = {recovery.shard.name for recovery in recoveries}
     due = recoveries
     if stopped := [recovery for recovery in recoveries if _has_stopped_leader(recovery)]:
@@ -227,14 +246,14 @@ def rescue(session: Session, obstacle: ShardwrightError, before_change: Callable
         if _successors(recoveries):
             due = [recovery for recovery in survey(session) if recovery.shard.name in names]
     if due := [recovery for recovery in due if _can_promote(session, recovery)]:
-        promote(session, due)
+        outlook = promote(session, due)
         obstacle.context["promoted, so that their shards are served"] = listed(_successors(due))
+        split.note_return(obstacle, outlook)
     if stopped:
         # A primary may accept writes only while it has a replica.
         members = [member for recovery in stopped for member in recovery.shard.members if not member.unknown]
         with _noting_failure(obstacle):
             session.site.start_installed([member.seat for member in members if member.seat is not None])
-    return True
 
 
 def _start_leaders(session: Session, recoveries: Sequence[Recovery]) -> list[Seat]:
@@ -271,11 +290,15 @@ def preview_recovery(
     `obstacle` is the error of the preview so far. `rescues`: whether the run would call `rescue` after it.
     """
     promoted = expected_promotions(session, recoveries)
-    if obstacle is not None and rescues and (rescued := _rescued(session, obstacle)):
+    surveyed = _survey_after(session, obstacle) if obstacle is not None and rescues else ()
+    keeps_primary = obstacle is not None and split.keeps_cut_off_primary(session, obstacle, surveyed)
+    if obstacle is not None and (rescued := _rescued(session, obstacle, surveyed)):
         promoted = list(rescued)
         recoveries = recoveries or [recovery for recovery in rescued if _has_stopped_leader(recovery)]
         obstacle = None if obstacle.code in SHARD_DOWN else obstacle
-    plan = Plan((*aside_phases(session, recoveries), *promotion_phases(promoted)), _hazards(promoted))
+    contested = surveyed if keeps_primary else [recovery for recovery in promoted if recovery.successor]
+    epochs = split.epoch_phases(surveyed or recoveries) if any(one.may_be_split for one in contested) else ()
+    plan = Plan((*aside_phases(session, recoveries), *epochs, *promotion_phases(promoted)), _hazards(promoted))
     lost = [_loss(recovery) for recovery in recoveries if recovery.lost and recovery.shard.orphaned]
     if obstacle is None and lost and session.request.from_backup is None:
         obstacle = missing_consent(lost, session.request.allow, "the plan")
@@ -296,15 +319,19 @@ def copy_findings(recoveries: Sequence[Recovery]) -> Iterator[Finding]:
         yield Finding("shard-data", Severity.INFO, shard.name, f"{shard.name}: {verdict}: {members}")
 
 
-def _rescued(session: Session, obstacle: ShardwrightError) -> Sequence[Recovery]:
-    """The shards that `rescue` brings up. Adds those that it may not to the hint."""
-    planned = obstacle.code in SHARD_DOWN
-    if not (planned or _is_about_a_member(session, obstacle)):
+def _survey_after(session: Session, obstacle: ShardwrightError) -> Sequence[Recovery]:
+    """Empty unless the error may mean that a shard is down."""
+    if not (obstacle.code in SHARD_DOWN or _is_about_a_member(session, obstacle)):
         return ()
     try:
-        recoveries = survey(session)
+        return survey(session)
     except ShardwrightError:  # the obstacle says more
         return ()
+
+
+def _rescued(session: Session, obstacle: ShardwrightError, recoveries: Sequence[Recovery]) -> Sequence[Recovery]:
+    """The shards that `rescue` brings up. Adds those that it may not to the hint."""
+    planned = obstacle.code in SHARD_DOWN
     down = [recovery for recovery in recoveries if planned or not recovery.elects]
     if planned and (question := unclear(down)):
         obstacle.message, obstacle.hint = f"{obstacle.message}\n{question.message}", question.hint
@@ -339,6 +366,8 @@ def _offer_takeover(obstacle: ShardwrightError, waiting: Sequence[Recovery], *, 
         actions.append(f"start {listed(primaries)}")
     remedy = "The other members can do without the silent ones" if primaries else "Replicas can take over"
     obstacle.message += f"\nno primary serves {count(len(waiting), 'shard')}. {remedy}{':' if lines else ''}{lines}"
+    if any(recovery.successor and recovery.may_be_split for recovery in waiting):
+        obstacle.message += "\nif the silent hosts still run, they then lose what they write meanwhile, in every shard"
     offer = f"to {' and '.join(actions)}: shardwright deploy {ENVIRONMENT} --data allow=discards-writes"
     obstacle.hint = offer if planned else f"{obstacle.hint}. If that is not possible now, {offer}"
     obstacle.offers_consent = True
@@ -386,11 +415,17 @@ def promotion_phases(recoveries: Sequence[Recovery]) -> Iterator[Phase]:
         yield Phase("promote a replica", (Promote(seat),), Until.PROMOTED)
 
 
-def promote(session: Session, recoveries: Sequence[Recovery]) -> None:
-    """Make the newest copy of each of these shards its primary."""
+def promote(session: Session, recoveries: Sequence[Recovery]) -> str:
+    """Make the newest copy of each of these shards its primary. Returns the result of `Mode.raise_epochs`, if any.
+
+    The epochs rise first. So every write that a new primary accepts is safe from silent members, even if the run is killed.
+    """
+    heirs = _successors(recoveries)
+    outlook = split.raise_epochs(session, heirs) if any(recovery.may_be_split for recovery in recoveries) else ""
     with session.context() as context:
-        for recovery, seat in zip(recoveries, _successors(recoveries), strict=True):
+        for recovery, seat in zip(recoveries, heirs, strict=True):
             session.environment.mode.promote(context, seat, deposes=recovery.shard.primary.running)
+    return outlook
 
 
 def aside_phases(session: Session, recoveries: Sequence[Recovery]) -> Iterator[Phase]:

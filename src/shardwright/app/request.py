@@ -38,6 +38,7 @@ class Request:
     out: Path | None = None
     restart: bool = True
     rebalance_primaries: bool = False
+    rebalance_replicas: bool = False
     primary: str = ""
     bandwidth: float | None = None
     apt_lock_wait: int = 120

@@ -153,6 +153,7 @@ class Session:
         """The deployment that the spec describes, with the options of this run."""
         mode = self.environment.mode
         mode = mode.with_even_primaries() if self.request.rebalance_primaries else mode
+        mode = mode.with_moving_replicas() if self.request.rebalance_replicas else mode
         return mode.with_primary(self.request.primary) if self.request.primary else mode
 
     @cached_property

@@ -167,7 +167,17 @@ class Verb:
         return self.preview is Dry.SKIPS
 
 
-_SERVERS = ("allow", "plan", "restart", "rebalance_primaries", "primary", "bandwidth", "deep", "reports")
+_SERVERS = (
+    "allow",
+    "plan",
+    "restart",
+    "rebalance_primaries",
+    "rebalance_replicas",
+    "primary",
+    "bandwidth",
+    "deep",
+    "reports",
+)
 _BACKUP_FILES = ("identity", "signers", "server")
 SOURCE_TLS = ("source_ca", "source_cert", "source_key")
 LIVE_SOURCE = (
@@ -221,7 +231,10 @@ VERBS: Mapping[Command, Verb] = {
         ),
     ),
     Command.PLAN: replace(
-        _DEPLOY, name="plan", options=("allow", "restart", "rebalance_primaries", "primary", "deep", "out"), ends=()
+        _DEPLOY,
+        name="plan",
+        options=("allow", "restart", "rebalance_primaries", "rebalance_replicas", "primary", "deep", "out"),
+        ends=(),
     ),
     Command.APPLY: Verb(
         "apply",

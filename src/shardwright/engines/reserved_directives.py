@@ -31,7 +31,7 @@ OWNED: Mapping[str, str] = MappingProxyType(
         "replica-announce-port": "hosts[].ports",
         "slave-announce-ip": "hosts[].announce",
         "slave-announce-port": "hosts[].ports",
-        "availability-zone": _NEVER,
+        "availability-zone": "hosts[].zone",
         "dir": "paths.data",
         "logfile": _NEVER,
         "syslog-enabled": _NEVER,
@@ -87,7 +87,6 @@ _WHY_NEVER: Mapping[str, str] = MappingProxyType(
         **dict.fromkeys(
             ("cluster-announce-port", "cluster-announce-bus-port", "cluster-announce-tls-port"), _OWN_PORTS
         ),
-        "availability-zone": "shardwright does not tell servers their zone: hosts[].zone only decides where they run",
         "include": "the server silently ignores a missing file; write its settings here",
         "rename-command": "shardwright needs the original names of commands; to restrict clients, use the section "
         "users",

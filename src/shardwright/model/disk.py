@@ -91,6 +91,7 @@ class Disk:
         replica_start: like `start`, if the server started as a replica.
         waiting: why its guard waits, or has refused the start; empty if it does neither.
         failed_replicas: see `FailedReplica`.
+        replaced: the directories of `aside` with the files of a primary that was replaced while it was cut off.
     """
 
     unknown: str = ""
@@ -109,6 +110,7 @@ class Disk:
     replica_start: Start | None = None
     waiting: str = ""
     failed_replicas: tuple[FailedReplica, ...] = ()
+    replaced: frozenset[str] = frozenset()
 
 
 NOT_LOOKED_AT = Disk(unknown="its disk was not checked")

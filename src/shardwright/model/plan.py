@@ -78,6 +78,16 @@ class SetEpoch:
 
 
 @dataclass(frozen=True, slots=True)
+class RaiseEpoch:
+    """Give a node or a Sentinel an epoch above those that silent members can reach by their own elections."""
+
+    node: Seat
+
+    def __str__(self) -> str:
+        return f"raise the epoch of {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
 class AddSlots:
     """Assign slots without an owner to a primary."""
 
@@ -257,6 +267,7 @@ class Restart:
 Step = (
     Configure
     | SetEpoch
+    | RaiseEpoch
     | AddSlots
     | RestoreSlots
     | Meet

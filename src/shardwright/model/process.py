@@ -38,6 +38,7 @@ class Home:
         key: path of the certificate's key; empty if it is in the same file.
         dns_only: whether its certificate lacks `address`.
         peers: host and client port of the server on each seat, by the name of the seat.
+        zone: the zone of its host; empty if there is none, or if it can change.
     """
 
     seat: str
@@ -55,6 +56,7 @@ class Home:
     peers: Mapping[str, tuple[str, int]] = field(default_factory=dict)
     announce: str = ""
     certificate_digest: str = ""
+    zone: str = ""
 
     def route(self, host: str) -> str:
         """The address to connect to for a server that announces `host`. A NAT may not lead back to its own host."""

@@ -27,6 +27,7 @@ class Seat:
         shard: shard that the platform assigned to it; empty if placement decides.
         redirects: whether it stays in the cluster without slots, to redirect clients that know only its address.
         serverless: whether it has only a Sentinel, and no server.
+        in_primary_zone: whether its zone is the `primary_zone` of `cluster.yml`.
     """
 
     name: str
@@ -37,6 +38,7 @@ class Seat:
     shard: str = ""
     redirects: bool = False
     serverless: bool = False
+    in_primary_zone: bool = False
 
     @property
     def domains(self) -> tuple[str, str, str]:

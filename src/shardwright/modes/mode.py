@@ -148,6 +148,9 @@ class Mode(Protocol):
     def with_even_primaries(self) -> Mode:
         """A copy of this mode with the primaries spread evenly over failure domains."""
 
+    def with_moving_replicas(self) -> Mode:
+        """A copy of this mode in which replicas change their shards, if that gives a shard its second zone."""
+
     def with_primary(self, name: str) -> Mode:
         """A copy of this mode in which `name`, a server or a host, is the primary after a run.
 
@@ -220,6 +223,19 @@ class Mode(Protocol):
             ApplyError: ``step-refused``, ``wait-timed-out``.
         """
 
+    def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
+        """Make sure that the primaries that answer, and the `heirs` once they are promoted, win against silent members.
+
+        Returns:
+            What happens when the silent hosts return, in words; empty if there was nothing to do.
+        """
+
+    def await_service(self, context: RunContext, *, is_chosen: bool) -> str:
+        """Wait until the servers that answer accept writes for all keys. Returns why they don't; empty if they do.
+
+        `is_chosen`: whether these servers win against the silent ones, so that they may write without them.
+        """
+
     def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
         """Find the servers that have each part of the data now. Together, the shards have all slots. Changes nothing.
 
@@ -237,7 +253,9 @@ class Mode(Protocol):
         """
 
     def spread_primaries(self, context: RunContext) -> None:
-        """Hand primaries over if one failure domain has half of them or more. Does nothing unless all servers are linked.
+        """Hand primaries over if they are outside the primary zone, or if one failure domain has half of them or more.
+
+        Does nothing unless all servers are linked.
 
         Raises:
             ApplyError: ``step-refused``, ``wait-timed-out``.

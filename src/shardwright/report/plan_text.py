@@ -171,6 +171,7 @@ def _kind(step: Step) -> str:
         "ForgetLost": "forget lost ones",
         "TellPassword": "use the new password",
         "StopMonitoring": "stop watching",
+        "RaiseEpoch": "raise the epoch",
         "Promote": "make the primary",
         "SetAside": "move the files aside",
         "Lead": "start as the primary",

@@ -9,6 +9,7 @@ from shardwright.model import plan, security_steps, sentinel_steps, slot_steps
 KINDS: Mapping[type[plan.Step], str] = {
     plan.Configure: "Configure",
     plan.SetEpoch: "SetEpoch",
+    plan.RaiseEpoch: "RaiseEpoch",
     plan.AddSlots: "AddSlots",
     plan.RestoreSlots: "RestoreSlots",
     plan.Meet: "Meet",

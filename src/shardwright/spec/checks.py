@@ -37,6 +37,7 @@ def check(draft: Draft) -> None:
         _ports(draft, index, host)
     _shards(draft)
     _room(draft)
+    _primary_zone(draft)
     _engine(draft)
     _settings(draft)
 
@@ -163,6 +164,22 @@ def _room(draft: Draft) -> None:
         possible = widest(paths, shards, 1 + replicas)
         hint = f"a shard has {1 + replicas} members; add {spread.value}s, or write  spread: {possible.value}"
         draft.refuse("spread-infeasible", ("spread",), found, need, hint)
+
+
+def _primary_zone(draft: Draft) -> None:
+    """Checks that every host has a zone, and that servers stay in the primary one."""
+    zone = draft.sections.get("primary_zone")
+    if not zone or not draft.hosts_complete or not draft.hosts:
+        return
+    zones = set()
+    for index, host in draft.hosts:
+        if not host.zone:
+            draft.refuse("zone-missing", ("hosts", index), f"{host.name} has no zone", "a zone, as primary_zone is set")
+        elif _bare(draft, host).ports and not host.leaving:
+            zones.add(host.zone)
+    if zones and zone not in zones:
+        found, wanted = f"{zone}, where no server stays", f"one of {', '.join(sorted(zones))}"
+        draft.refuse("zone-missing", ("primary_zone",), found, wanted, "name one of these zones, or remove the field")
 
 
 def _more_instances(draft: Draft, hosts: int, wanted: int, replicas: int) -> str:

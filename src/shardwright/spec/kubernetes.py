@@ -31,6 +31,7 @@ MEANINGLESS = {
     "storage": "each pod has a volume: kubernetes.storage",
     "mounts": "each pod has a volume: kubernetes.storage",
     "service_manager": "the kubelet starts the containers",
+    "primary_zone": "the scheduler places the pods; spread: zone keeps the members of a shard apart",
     "firewall": "write kubernetes.networkPolicy",
     "transport": "write kubernetes.access",
     "paths": "the directories in a container are fixed",

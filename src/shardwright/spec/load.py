@@ -194,6 +194,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),
         spread=Domain(at["spread"]),
+        primary_zone=at["primary_zone"],
         paths=storage.paths_of(made),
         user=at["user"],
         canary=at["canary"],

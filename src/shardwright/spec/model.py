@@ -465,6 +465,8 @@ class ClusterSpec:
     modules: tuple[Module, ...] = ()
     from_inventory: bool = False
     """Whether an inventory gave the hosts."""
+    primary_zone: str = ""
+    """The zone in which runs leave the primaries; empty for none."""
 
     @property
     def nodes_wanted(self) -> int:

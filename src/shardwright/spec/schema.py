@@ -340,6 +340,7 @@ class SpecSection(Section):
         default=10_000, description="bus port minus client port"
     )
     spread: Annotated[str, AfterValidator(word(Domain))] = Field(default="host", description="none, host, rack or zone")
+    primary_zone: DomainText = Field(default="", description="the zone in which the primaries should be")
     ssh: SshSection = Field(default=SshSection(), description="ssh for all hosts")
     hosts: list[HostSection] = Field(description="the machines")
     settings: dict[str, Annotated[str, BeforeValidator(single_values.setting)]] = Field(

@@ -25,6 +25,8 @@ wait_because() { # MESSAGE: prints it once, and keeps it for `status` until the 
 
 fact() { if "$@"; then echo yes; else echo no; fi; } # COMMAND...
 
+in_primary_zone() { case " $primary_zone " in *" $1 "*) ;; *) false ;; esac } # ADDRESS:PORT
+
 nap() { sleep "$1" 2>/dev/null || sleep 1; }
 
 ticks() { cut -d' ' -f22 /proc/self/stat; } # hundredths of a second since the boot, even where /proc shows only processes
@@ -65,6 +67,7 @@ paths() { # PORT
     waiting=$data/.shardwright-waiting
     unreadable=$data/.shardwright-unreadable
     unsynced=$data/.shardwright-unsynced
+    cut_off=$data/.shardwright-cut-off
     suspect=$data/.shardwright-suspect
 }
 

@@ -12,12 +12,27 @@ hand_over() { # PORT: never fails; it logs problems, and the stop continues
     fi
     replicas=$(online_replicas)
     choose_sentinel || return 0
+    prefer_zone
     time_failover
     if fail_over; then
         within 10 all_told || tell "not all Sentinels know the new primary after 10 s: stopping anyway;$naming"
     else # the server may continue, for example if it can't save: writes wait only until the signal has had time to arrive
         to_server 'FAILOVER ABORT' MULTI 'CLIENT UNPAUSE' 'CLIENT PAUSE 2000 WRITE' EXEC
     fi
+    [ -z "$favourite" ] || talk "${favourite%:*}" "${favourite##*:}" "CONFIG SET replica-priority $usual_priority"
+}
+
+# Makes a replica in the primary zone the first choice of the Sentinels, unless it is held. Sets `favourite` and `usual_priority`.
+prefer_zone() {
+    for favourite in $replicas; do
+        in_primary_zone "$favourite" || continue
+        talk "${favourite%:*}" "${favourite##*:}" 'CONFIG GET replica-priority' || continue
+        usual_priority=$(value_of replica-priority)
+        [ "${usual_priority:-0}" -gt 1 ] || continue
+        talk "${favourite%:*}" "${favourite##*:}" 'CONFIG SET replica-priority 1'
+        return 0
+    done
+    favourite=''
 }
 
 all_told() { # the Sentinel that tells the others may be on this host, and stop next

@@ -108,6 +108,7 @@ become() { # PORT
         read_conf
         choose_hold
         watch_aside "$1"
+        [ "$platform" = pods ] || watch_zones "$1"
     fi
     [ "$mode" != cluster ] || note_failed_replicas
     note_facts

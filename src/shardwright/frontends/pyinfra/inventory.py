@@ -245,7 +245,7 @@ def _clusters_in_limit(state: State) -> Iterator[tuple[Environment, tuple[HostSp
 def _check_data(state: State) -> None:
     data = without_unset(state.inventory.override_data)
     check_names(unclaimed_names(state), OPTIONS)
-    for name in ("allow", "bandwidth", "restart", "rebalance_primaries", "apt_lock_wait"):
+    for name in ("allow", "bandwidth", "restart", "rebalance_primaries", "rebalance_replicas", "apt_lock_wait"):
         if name in data:
             OPTIONS[name].read(name, data[name])
 

@@ -14,6 +14,7 @@ from shardwright.model.plan import (
     Forget,
     Meet,
     Promote,
+    RaiseEpoch,
     Replicate,
     Reset,
     SetEpoch,
@@ -45,6 +46,8 @@ def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
             return (config_set(name, value),)
         case SetEpoch(epoch=epoch):
             return (("CLUSTER", "SET-CONFIG-EPOCH", epoch),)
+        case RaiseEpoch():  # Redis tells the others of its epoch only with the next message
+            return (("CLUSTER", "BUMPEPOCH"), ("PUBLISH", "shardwright:epoch", ""))
         case AddSlots(slots=slots):
             bounds = [bound for r in slots.ranges() for bound in (r.first, r.last)]
             return (("CLUSTER", "ADDSLOTSRANGE", *bounds),)

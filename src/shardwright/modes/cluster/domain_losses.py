@@ -15,6 +15,7 @@ from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.state import ClusterState, StrangerState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.failure_levels import Label, labelled_levels
+from shardwright.modes.replication.zones import in_primary_zone, primary_zone
 
 
 def fatal_domains(
@@ -68,7 +69,7 @@ def failovers_for_majority(
 
     Each domain lies within a wider one, so solving this for zones also solves it for racks and hosts. If it is
     impossible for zones, the next level is tried. Levels with fewer than three domains are skipped: with two, one
-    always has half of the primaries.
+    always has half of the primaries. With a primary zone, only its members take over.
 
     Args:
         topology: the shards and their domains.
@@ -78,6 +79,8 @@ def failovers_for_majority(
     Returns:
         Names of shards with their new primaries, in the order of the shards.
     """
+    if primary_zone(topology):
+        able = {name: in_primary_zone(nodes) for name, nodes in able.items()}
     for _, label, domains in reversed(labelled_levels(topology)):
         after = _relieved(label, leading, able, (len(topology.shards) - 1) // 2) if len(domains) >= 3 else None
         if after is not None:

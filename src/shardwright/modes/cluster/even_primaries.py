@@ -2,6 +2,7 @@
 
 Zones count first, then the racks of each zone, then hosts. But the most important rule is that no domain has half of
 the primaries, if that is possible. Otherwise `domain_losses.failovers_for_majority` would undo the result.
+Only `primary_zone` comes before that.
 
 This is solved as a minimum-cost flow. Each shard sends one unit, its primary, to a host, and from there to the rack,
 the zone and a common sink. Each additional primary in a domain costs more than the one before. A flow has the lowest
@@ -66,6 +67,7 @@ class _Weights:
         self.failover = failover
         self.even = [step**3, step**2, step]
         self.excess = [step**4, step**5, step**6]
+        self.outside = step**7
 
     def of(self, place: Place, lead: int) -> int:
         """The cost of the primary number `lead` (from 1) in this place."""
@@ -134,10 +136,11 @@ def _handovers(
 
 
 def _price(name: str, node: Seat, first: Mapping[str, Seat], weights: _Weights) -> int:
+    outside = 0 if node.in_primary_zone else weights.outside
     if node == first[name]:
-        return 0
+        return outside
     digest = hashlib.sha256(f"{name} {node.name}".encode()).digest()
-    return weights.failover + int.from_bytes(digest[:4], "big") // (2 * weights.shards)
+    return outside + weights.failover + int.from_bytes(digest[:4], "big") // (2 * weights.shards)
 
 
 def _flows(

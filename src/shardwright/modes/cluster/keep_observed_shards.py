@@ -20,6 +20,7 @@ from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.survivors import after_promotions
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.modes.cluster.two_zones import mix_zones
 
 CHANGES = 4
 """Maximum number of replicas that change places to make room for one node."""
@@ -50,7 +51,10 @@ def keep_observed_shards(topology: Topology, state: ClusterState) -> Topology:
         leaders.append(_newcomer(topology, leaders, free, state))
         free.remove(leaders[-1])
     teams = _teams(topology, leaders, pool, state)
+    kept = {node for team in teams.values() for node in team}
     _fill(topology, pool, teams)
+    # A replica that changes its shard takes a full copy, so it does that only on request.
+    mix_zones([*teams.values()], [*_free(pool, teams)], leaders if topology.moves_replicas else kept)
     taken = {node for team in teams.values() for node in team}
     shards = tuple(replace(s, members=tuple(teams[s.name])) for s in topology.shards)
     return replace(
@@ -113,17 +117,17 @@ def _follows(node: NodeState | None, primary: NodeState | None) -> bool:
 def _newcomer(topology: Topology, leaders: Iterable[Seat], free: Iterable[Seat], state: ClusterState) -> Seat:
     """Choose the primary of one more shard.
 
-    Idle nodes come first, then members of a shard without a primary, then nodes in zones and on hosts with the fewest
-    primaries.
+    Idle nodes come first, then members of a shard without a primary, then nodes in the primary zone, then those in zones
+    and on hosts with the fewest primaries.
     """
     leading = set(leaders)
     homes = {seat for s in topology.shards if leading.isdisjoint(s.members) for seat in s.members}
 
-    def strain(node: Seat) -> tuple[bool, bool, int, int]:
+    def strain(node: Seat) -> tuple[bool, bool, bool, int, int]:
         seen = state.nodes.get(node)
         idle = seen is not None and seen.role is Role.PRIMARY and not seen.slots
         zone, host = (sum(getattr(lead, at) == getattr(node, at) for lead in leaders) for at in ("zone", "host"))
-        return not idle, node not in homes, zone, host
+        return not idle, node not in homes, not node.in_primary_zone, zone, host
 
     return min(free, key=strain)
 

@@ -72,6 +72,10 @@ class ClusterMode:
         """See `Mode.with_even_primaries`."""
         return replace(self, topology=replace(self.topology, even_primaries=True))
 
+    def with_moving_replicas(self) -> ClusterMode:
+        """See `Mode.with_moving_replicas`."""
+        return replace(self, topology=replace(self.topology, moves_replicas=True))
+
     def with_primary(self, name: str) -> ClusterMode:  # noqa: ARG002 - as in `Mode`
         """See `Mode.with_primary`. In a cluster, the name only chooses between copies, before the plan."""
         return self
@@ -140,6 +144,18 @@ class ClusterMode:
         from shardwright.modes.cluster.control.recovery import promote
 
         promote(self.topology, context, seat, deposes=deposes)
+
+    def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
+        """See `Mode.raise_epochs`."""
+        from shardwright.modes.cluster.control.split import raise_epochs
+
+        return raise_epochs(self.topology, context, heirs)
+
+    def await_service(self, context: RunContext, *, is_chosen: bool) -> str:  # noqa: ARG002 - as in `Mode`
+        """See `Mode.await_service`."""
+        from shardwright.modes.cluster.control.split import await_service
+
+        return await_service(self.topology, context)
 
     def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
         """See `Mode.settled_shards`."""

@@ -11,6 +11,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 
 from shardwright.model.seat import Seat
+from shardwright.modes.replication.zones import in_primary_zone
 from shardwright.spec.failure_domains import WIDEST_FIRST, Key, domain_of
 from shardwright.spec.model import Domain
 
@@ -21,15 +22,19 @@ _Edges = Mapping[Key, Sequence[tuple[Key, int, int]]]
 def choose_primaries(teams: Sequence[Sequence[Seat]]) -> list[list[Seat]]:
     """The same shards, each with its preferred primary first.
 
-    The other members keep their order. No shard may be empty.
+    It is in the primary zone, if the shard has a member there. The other members keep their order. No shard may be empty.
     """
-    leads = _first_guess(teams)
+    candidates = [in_primary_zone(team) or team for team in teams]
+    leads = _first_guess(candidates)
     outer = Domain.NONE
     for level in WIDEST_FIRST:
-        while _hand_over(teams, leads, level, outer):
+        while _hand_over(candidates, leads, level, outer):
             pass
         outer = level
-    return [[team[n], *team[:n], *team[n + 1 :]] for team, n in zip(teams, leads, strict=True)]
+    shards = []
+    for team, seats, lead in zip(teams, candidates, leads, strict=True):
+        shards.append([seats[lead], *(seat for seat in team if seat != seats[lead])])
+    return shards
 
 
 def _first_guess(teams: Sequence[Sequence[Seat]]) -> list[int]:

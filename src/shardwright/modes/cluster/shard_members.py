@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from shardwright.model.seat import Seat
+from shardwright.modes.cluster.two_zones import mix_zones
 from shardwright.spec.failure_domains import Key, Path, domain_of, widest
 from shardwright.spec.model import Domain
 
@@ -27,8 +28,10 @@ def choose_members(seats: Sequence[Seat], shards: int, size: int) -> list[list[S
     for seat in seats:
         homes.setdefault(seat.domains, []).append(seat)
     sites = [_Site(path, free, rank, level) for rank, (path, free) in enumerate(homes.items())]
-    dealer = _Dealer(sites, level, size)
-    return [dealer.deal(shards - n) for n in range(1, shards + 1)]
+    dealer = _Dealer(sites, level, size, len({seat.zone for seat in seats}))
+    teams = [dealer.deal(shards - n) for n in range(1, shards + 1)]
+    mix_zones(teams, [seat for site in sites for seat in site.free])
+    return teams
 
 
 class _Site:
@@ -50,6 +53,7 @@ class _Dealer:
         sites: hosts with free seats.
         level: the level of domains that members of a shard should not share.
         size: members of each shard.
+        zones: the number of zones.
         left: free seats of each domain.
         used: seats that each domain has given.
         together: how often two hosts share a shard.
@@ -58,6 +62,7 @@ class _Dealer:
     sites: list[_Site]
     level: Domain
     size: int
+    zones: int
     left: Counter[Key] = field(init=False)
     used: Counter[Key] = field(init=False, default_factory=Counter)
     together: Counter[tuple[int, int]] = field(init=False, default_factory=Counter)
@@ -92,6 +97,9 @@ class _Dealer:
         candidates = [s for s in apart if only is None or s.apart in only] or apart or self.sites
         if not candidates:
             return None
+        # Of two zones, a shard gets both anyway. So a switch between them leaves the members as they are.
+        if not team and self.zones > 2:
+            candidates = [site for site in candidates if site.free[0].in_primary_zone] or candidates
         zones, racks, ranks = {s.zone for s in team}, {s.rack for s in team}, {s.rank for s in team}
         used = self.used
         strains = [

@@ -137,6 +137,7 @@ class ClusterState:
         memory: available bytes on the hosts of the servers.
         differing: replicas whose data differs from their primary's, and how.
         storage_losses: servers that would come back from a restart without their data files, and why.
+        own_settings: the settings that each server should have beside those of all.
     """
 
     nodes: Mapping[Seat, NodeState]
@@ -156,6 +157,7 @@ class ClusterState:
     memory: Mapping[Seat, int] = field(default_factory=dict)
     differing: Mapping[Seat, str] = field(default_factory=dict)
     storage_losses: Mapping[Seat, str] = field(default_factory=dict)
+    own_settings: Mapping[Seat, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def views(self) -> dict[Seat, NodeView]:

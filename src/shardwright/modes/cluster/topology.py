@@ -46,6 +46,7 @@ class Topology:
         spares: servers that `cluster.yml` names but no shard needs. They may be silent or alone. Members of the cluster
             are drained, emptied and forgotten.
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
+        moves_replicas: let replicas change their shards in this run, so that each shard is in two zones.
         left_out: seats whose configuration files this run does not write. They keep their settings.
         modules: the modules of every server.
         defaults: see `sized_defaults`.
@@ -71,6 +72,7 @@ class Topology:
     modules: tuple[Module, ...] = ()
     bundled: bool = False
     defaults: tuple[tuple[str, str], ...] = ()
+    moves_replicas: bool = False
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""

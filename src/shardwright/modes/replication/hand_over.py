@@ -58,8 +58,11 @@ def _is_older(replica: ObservedServer, primary: ObservedServer) -> bool:
 def successor(
     candidates: Iterable[Candidate], rank: Callable[[Seat], tuple[object, ...]] = lambda _: ()
 ) -> Candidate | None:
-    """The candidate with the mildest flaws; among equals, the first with the lowest `rank`. None if there is none."""
-    return min(candidates, key=lambda candidate: (candidate.flaws, rank(candidate.seat)), default=None)
+    """The candidate with the mildest flaws; None if there is none.
+
+    Among equals, the lowest `rank` decides, then the primary zone, then their order.
+    """
+    return min(candidates, key=lambda one: (one.flaws, rank(one.seat), not one.seat.in_primary_zone), default=None)
 
 
 def hand_over_before_kill(primary: Seat, best: Candidate | None) -> Failover | Hazard:

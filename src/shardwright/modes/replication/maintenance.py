@@ -70,8 +70,8 @@ def next_host(groups: Sequence[Group], waiting: Sequence[str]) -> str:
 def handovers(groups: Sequence[Group], host: str, waiting: Collection[str]) -> list[Failover]:
     """The failovers that leave `host` without primaries, except those that have no replica on another host.
 
-    The oldest series takes over, so that the other replicas can still copy their primary. Then come hosts that are not
-    `waiting` for their own turn, then zones and hosts with few primaries.
+    The oldest series takes over, so that the other replicas can still copy their primary. Then come the primary zone,
+    hosts that are not `waiting` for their own turn, then zones and hosts with few primaries.
 
     Raises:
         PlanError: ``handover-to-older``.
@@ -86,6 +86,7 @@ def handovers(groups: Sequence[Group], host: str, waiting: Collection[str]) -> l
             member.seat: (
                 member.version < group.primary.version,
                 member.version.series,
+                not member.seat.in_primary_zone,
                 member.seat.host in waiting,
                 zones[member.seat.zone],
                 hosts[member.seat.host],

@@ -26,6 +26,10 @@ from shardwright.modes.replication.survey import Member, ShardSurvey
 PROMOTES = f"shardwright deploy {ENVIRONMENT}  compares the copies of the shard, and lets the newest one lead"
 """The hint for a shard without a primary."""
 
+RAISE_EPOCHS = "raise the epochs"
+SERVICE_LIMIT = 20.0
+"""Seconds in which new primaries accept writes. Those of a cluster wait 5 s after they have got their majority back."""
+
 STALE = 30.0
 """Seconds by which a copy may be older than one that is lost, before it takes a consent to let it lead."""
 
@@ -60,6 +64,12 @@ class Recovery:
         if successor is None or self.shard.primary.running:
             return False
         return self.shard.has_votes and successor.heard and successor.behind <= STALE
+
+    @property
+    def may_be_split(self) -> bool:
+        """Whether silent members may run behind a broken link, with the votes to elect a primary of their own."""
+        silent = (member for member in self.shard.members if member.unknown)
+        return not self.shard.has_votes and any(not (member.fenced or member.pending) for member in silent)
 
     @property
     def outdated(self) -> tuple[Seat, ...]:
@@ -222,6 +232,7 @@ def _chosen_among(shard: ShardSurvey, rivals: Sequence[Member], chosen: Collecti
 def _newest(members: Sequence[Member]) -> list[Member]:
     """The members that have every write of all others. Those that can take over at once come first."""
     newest = [one for one in members if all(contains(_position(one), _position(o)) for o in members if o is not one)]
+    newest.sort(key=lambda member: not (member.seat and member.seat.in_primary_zone))
     return sorted(newest, key=lambda member: (not member.heard, not member.answers, not member.follows))
 
 

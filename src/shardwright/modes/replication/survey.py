@@ -79,6 +79,7 @@ class Member:
         reported: the directories of `aside` that a run has reported.
         loaded: its last start in any role, unless it has copied another member since.
         waiting: why its guard keeps it down; empty if it does not.
+        replaced: see `Disk.replaced`.
     """
 
     name: str
@@ -102,6 +103,7 @@ class Member:
     reported: frozenset[str] = frozenset()
     loaded: Start | None = None
     waiting: str = ""
+    replaced: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +156,15 @@ def is_down(answer: ServerAnswer | Silence) -> bool:
 
 def member_at(seat: Seat, answer: ServerAnswer | Silence, disk: Disk) -> Member:
     """The member at a seat, from what its server and its disk say."""
-    member = Member(seat.name, seat, disk.position, start=disk.start, aside=disk.aside, reported=disk.reported)
+    member = Member(
+        seat.name,
+        seat,
+        disk.position,
+        start=disk.start,
+        aside=disk.aside,
+        reported=disk.reported,
+        replaced=disk.replaced,
+    )
     if isinstance(answer, ServerAnswer):
         loaded = None if answer.replicated else disk.start or disk.replica_start
         return _answering(replace(member, loaded=loaded, replicated=answer.replicated), answer)

@@ -15,6 +15,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
+from shardwright.modes.replication.zones import in_primary_zone
 from shardwright.modes.sentinel.state import ServerView, State
 from shardwright.modes.sentinel.topology import Topology
 
@@ -30,6 +31,7 @@ def choose_primary(topology: Topology, state: State) -> Seat:
     """
     _refuse_foreign(state)
     servers = {seat: state.servers[seat] for seat in topology.all_servers if seat in state.servers}
+    servers = {seat: servers[seat] for seat in in_primary_zone(servers)} | servers
     primaries, found = _primaries(topology, state), _acting_primaries(topology, state)
     holding = [seat for seat, view in servers.items() if _has_data(view, state)]
     asked = topology.asked_primary
@@ -113,7 +115,7 @@ def _diverged(state: State, primary: Seat) -> Iterator[Seat]:
 def _primaries(topology: Topology, state: State) -> list[Seat]:
     """The servers that are no replicas. One that serves clients comes first, even if it is empty."""
     seats = [seat for seat in topology.all_servers if seat in state.servers and state.servers[seat].primary is None]
-    return sorted(seats, key=lambda seat: not state.servers[seat].writable)
+    return sorted(seats, key=lambda seat: (not state.servers[seat].writable, not seat.in_primary_zone))
 
 
 def _acting_primaries(topology: Topology, state: State) -> list[Seat]:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from shardwright.model.placement import DomainLoss
 from shardwright.model.wording import count
 from shardwright.modes.replication.failure_levels import Label, labelled_levels
+from shardwright.modes.replication.zones import ZoneLoss, losses_text
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.limits import replicas_to_write
 
@@ -20,10 +21,25 @@ def domain_losses(topology: Topology) -> Iterator[DomainLoss]:
         if fatal:
             names, reasons = ", ".join(fatal), "; ".join(dict.fromkeys(fatal.values()))
             text = f"the deployment would not survive the loss of {level} {names}: {reasons}"
+            if level == "zone":
+                text += losses_text({zone: _zone_loss(topology, zone, is_fatal=zone in fatal) for zone in domains})
             yield DomainLoss(level, False, text)
         else:
             text = f"any one {level} of {len(domains)} may be lost: the others elect a primary, and it accepts writes"
             yield DomainLoss(level, True, text)
+
+
+def _zone_loss(topology: Topology, zone: str, *, is_fatal: bool) -> ZoneLoss:
+    """Assumes the worst: that the primary is in this zone."""
+    if all(seat.zone == zone for seat in topology.nodes):
+        return ZoneLoss.LOSES_SHARD
+    if sum(seat.zone != zone for seat in topology.sentinels) < _votes_needed(topology):
+        return ZoneLoss.NEEDS_PROMOTION
+    return ZoneLoss.STOPS_WRITES if is_fatal else ZoneLoss.SURVIVED
+
+
+def _votes_needed(topology: Topology) -> int:
+    return max(int(topology.quorum), len(topology.sentinels) // 2 + 1)
 
 
 def fatal_loss(topology: Topology, label: Label, domain: str) -> str:
@@ -33,7 +49,7 @@ def fatal_loss(topology: Topology, label: Label, domain: str) -> str:
     everyone = len(topology.sentinels)
     if not servers:
         return "all servers run there" if sentinels else "everything runs there"
-    needed = max(int(topology.quorum), everyone // 2 + 1)
+    needed = _votes_needed(topology)
     if sentinels < needed:
         return f"a failover needs {needed} of {everyone} Sentinels, and {sentinels} would be left"
     if servers - 1 < (least := replicas_to_write(dict(topology.settings))):

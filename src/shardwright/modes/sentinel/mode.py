@@ -19,6 +19,7 @@ from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.replication.stale_plan import refuse_stale_plan
+from shardwright.modes.replication.zones import primary_zone
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.processes import processes
@@ -66,7 +67,7 @@ class SentinelMode:
     @property
     def placement(self) -> Placement:
         """See `Mode.placement`; the first server is the primary until the first failover."""
-        first, *others = self.topology.nodes
+        first, *others = sorted(self.topology.nodes, key=lambda seat: not seat.in_primary_zone)
         name = self.topology.primary_name
         servers = (PlacedServer(first, name, "primary"), *(PlacedServer(seat, name, "replica") for seat in others))
         return Placement(servers, tuple(domain_losses(self.topology)))
@@ -75,6 +76,10 @@ class SentinelMode:
         """See `Mode.with_even_primaries`."""
         text = "there is one primary: nothing is to be spread evenly"
         raise PlanError("primary-single", text, hint=f"shardwright apply {ENVIRONMENT} --primary SERVER  moves it")
+
+    def with_moving_replicas(self) -> SentinelMode:
+        """See `Mode.with_moving_replicas`. The only shard has all servers anyway."""
+        return self
 
     def with_primary(self, name: str) -> SentinelMode:
         """See `Mode.with_primary`."""
@@ -140,6 +145,19 @@ class SentinelMode:
 
         promote(self.topology, context, seat, deposes=deposes)
 
+    def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
+        """See `Mode.raise_epochs`."""
+        from shardwright.modes.sentinel.control.split import raise_epochs
+
+        return raise_epochs(self.topology, context, heirs)
+
+    def await_service(self, context: RunContext, *, is_chosen: bool) -> str:
+        """See `Mode.await_service`."""
+        from shardwright.modes.sentinel.control.split import await_service
+
+        is_default = dict(self.spec.settings).keys().isdisjoint(("min-replicas-to-write", "min-slaves-to-write"))
+        return await_service(self.topology, context, may_write_alone=is_chosen and is_default)
+
     def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
         """See `Mode.settled_shards`."""
         from shardwright.modes.sentinel.settled_shards import settled_shards
@@ -157,7 +175,11 @@ class SentinelMode:
         await_ready(self.topology, context)
 
     def spread_primaries(self, context: RunContext) -> None:
-        """See `Mode.spread_primaries`. There is only one."""
+        """See `Mode.spread_primaries`."""
+        from shardwright.modes.sentinel.control.maintenance import return_to_primary_zone
+
+        if primary_zone(self.topology):
+            return_to_primary_zone(self.topology, context)
 
     def rejoin(self, context: RunContext) -> None:
         """See `Mode.rejoin`."""

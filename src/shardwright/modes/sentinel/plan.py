@@ -214,6 +214,7 @@ def _settings(topology: Topology, state: State, primary: Seat, rolled: Sequence[
     differs: list[Configure] = []
     for seat, view in asked.items():
         differs += setting_steps(seat, view, without_hold(wanted) if is_unsynced(view) else wanted)
+        differs += setting_steps(seat, view, state.own_settings.get(seat, {}))
     failover = next((step for step in steps_of(rolled) if isinstance(step, Failover)), None)
     lent = {(failover.node, PRIORITY)} if failover is not None else set()
     earlier = {*_buffers(topology, state, primary), *_releases(topology, state, topology.nodes)}

@@ -14,6 +14,7 @@ from shardwright.modes.replication.resync import resync
 from shardwright.modes.replication.roll import RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.replication.takeover import may_have_foreign_commands
+from shardwright.modes.replication.zones import in_primary_zone, primary_zone
 from shardwright.modes.sentinel.standalone import restart_hazards
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.switchover import next_primary, switchover_phases
@@ -23,7 +24,7 @@ from shardwright.server.limits import replicas_to_write
 
 
 def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tuple[Phase, ...], tuple[Hazard, ...]]:
-    """The phases for all needed restarts, and for a primary that the user chose; with their hazards.
+    """The phases for all needed restarts, and for the primary or zone that the user chose; with their hazards.
 
     Raises:
         PlanError: ``downgrades``, ``upgrade-path``, ``sync-lacks-memory``.
@@ -53,6 +54,8 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     if stays:
         return tuple(phases), tuple(_unwatched_hazards(primary, state))
     asked = topology.asked_primary
+    if asked is None and not leading.in_primary_zone and primary_zone(topology):
+        asked = next_primary(topology, state, leading, todo, among=in_primary_zone(topology.nodes))
     if asked is not None and asked != leading:
         phases += switchover_phases(topology, state, leading, asked)
     return (*first, *phases), tuple(_write_pauses(topology, state, todo))

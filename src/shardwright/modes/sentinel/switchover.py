@@ -31,12 +31,14 @@ def leading_sentinel(topology: Topology) -> Seat:
     return topology.sentinels[-1]
 
 
-def next_primary(topology: Topology, state: State, primary: Seat, restarted: Collection[Seat] = ()) -> Seat:
-    """The server that replaces `primary`, after the `restarted` servers are back.
+def next_primary(
+    topology: Topology, state: State, primary: Seat, restarted: Collection[Seat] = (), among: Collection[Seat] = ()
+) -> Seat:
+    """The server that replaces `primary`, after the `restarted` servers are back. `among` limits the choice.
 
     The one that the user chose comes first, then one that has the low priority from an earlier phase or run.
     """
-    replicas = {seat: state.servers[seat] for seat in topology.nodes if seat != primary}
+    replicas = {seat: state.servers[seat] for seat in among or topology.nodes if seat != primary}
     if topology.asked_primary in replicas:
         return topology.asked_primary
     preferred = [seat for seat, view in replicas.items() if view.settings.get(PRIORITY) == PREFERRED]

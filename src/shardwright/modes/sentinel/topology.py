@@ -111,6 +111,12 @@ class Topology:
         """A copy of this topology for a run that writes no files on these hosts."""
         return replace(self, left_out=frozenset(seat for seat in self.nodes if seat.host in hosts))
 
+    def without(self, silent: Collection[Seat]) -> Topology:
+        """A copy for looks that should not wait for these servers and Sentinels."""
+        nodes = tuple(seat for seat in self.nodes if seat not in silent)
+        sentinels = tuple(seat for seat in self.sentinels if seat not in silent)
+        return replace(self, nodes=nodes, sentinels=sentinels)
+
     @property
     def all_servers(self) -> tuple[Seat, ...]:
         """The servers that stay, and those that leave."""

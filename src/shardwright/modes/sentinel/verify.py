@@ -6,6 +6,7 @@ right.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from shardwright.model.endpoint import host_port
@@ -17,6 +18,7 @@ from shardwright.model.wording import count
 from shardwright.modes.replication.resync_loop import link_hint, loop_findings
 from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.replication.unsaved_copies import unsaved_findings
+from shardwright.modes.replication.zones import TWO_SITES, outside_findings, primary_zone
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.standalone import standalone_findings
 from shardwright.modes.sentinel.state import ServerView, State, unreached
@@ -63,6 +65,7 @@ def _with_sentinels(topology: Topology, state: State) -> Iterator[Finding]:
     yield from _known(topology, state)
     yield from _roles(topology, state)
     yield from _survival(topology)
+    yield from _sites(topology, state)
     yield from _one_replica(topology)
 
 
@@ -191,6 +194,23 @@ def _survival(topology: Topology) -> Iterator[Finding]:
             if len(topology.nodes) - 2 < replicas_to_write(dict(topology.settings)):
                 hint = "add a replica, or lower min-replicas-to-write"
             yield Finding(f"{loss.level}-loss-fatal", Severity.INFO, topology.name, loss.message, hint)
+
+
+def _sites(topology: Topology, state: State) -> Iterator[Finding]:
+    """With a primary zone: the primary should be there, and no zone should decide a failover alone."""
+    zone = primary_zone(topology)
+    if not zone:
+        return
+    if state.primary is not None:
+        yield from outside_findings(zone, topology.primary_name, state.primary, topology.nodes)
+    ((fullest, most),) = Counter(seat.zone for seat in topology.sentinels).most_common(1)
+    if 2 * most > len(topology.sentinels):
+        text = (
+            f"{most} of {len(topology.sentinels)} Sentinels are in zone {fullest}: no failover is possible without that "
+            "zone, and if it is cut off, it elects a primary of its own"
+        )
+        hint = f"run a Sentinel at a third place, on a host with  instances: 0; see {TWO_SITES}"
+        yield Finding("domain-shared", Severity.WARNING, fullest, text, hint)
 
 
 def _one_replica(topology: Topology) -> Iterator[Finding]:

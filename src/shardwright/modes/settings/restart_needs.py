@@ -30,6 +30,8 @@ ANNOUNCED_IP = "cluster-announce-ip"
 ANNOUNCED_HOSTNAME = "cluster-announce-hostname"
 ANNOUNCED_PORTS = ("cluster-announce-client-port", "cluster-announce-client-tls-port")
 """A step of its own sets all of these live in a cluster."""
+ZONE = "availability-zone"
+"""The one setting that differs from server to server, and is set live."""
 BUS, USUAL_OFFSET = "cluster-port", 10_000
 
 
@@ -78,6 +80,7 @@ def reasons_by_host(
             ANNOUNCED_HOSTNAME,
             *ANNOUNCED_PORTS,
             *SET_LIVE,
+            ZONE,
             *(name for name, _ in (*topology.settings, *topology.live, *topology.defaults)),
         }
         reasons += _lines(view, _without_usual_bus(view, start.lines, told), told, set_live)
@@ -126,7 +129,7 @@ def dropped_settings(
         table = table_of(view) if view is not None else None
         if view is None or table is None or start.replaced or not has_wanted_version(topology, view):
             continue
-        known = (*start.lines, *SET_LIVE, BUS, *dict((*topology.settings, *topology.live, *topology.defaults)))
+        known = (*start.lines, *SET_LIVE, BUS, ZONE, *dict((*topology.settings, *topology.live, *topology.defaults)))
         declared = {table.canonical(n) for n in known}
         for name in {table.canonical(name) for name in start.named} - declared - NO_REASON:
             directive = table.get(name)

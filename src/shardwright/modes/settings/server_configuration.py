@@ -64,6 +64,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "tls": tls_values(spec, home),
         "announce": home.announce or own_address,
         "hostname": home.hostname,
+        "zone": home.zone if engine.product == "valkey" else "",
         "port": home.ports["client"],
         "bus_port": home.ports.get("bus", 0),
         "bus_offset": spec.bus_offset,

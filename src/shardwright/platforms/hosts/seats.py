@@ -20,7 +20,7 @@ def endpoints_of(spec: ClusterSpec) -> dict[Seat, Endpoint]:
     """The announced IP address and the ports of each seat, in the same order."""
     offset = spec.tls.port_offset if spec.tls is not None else 0
     return {
-        _seat(host, port): Endpoint(
+        _seat(host, port, spec.primary_zone): Endpoint(
             host.announced, port, port + spec.bus_offset, port + offset if offset else 0, behind_nat=bool(host.announce)
         )
         for host in spec.hosts
@@ -46,5 +46,13 @@ class HostAddresses:
             ) from None
 
 
-def _seat(host: HostSpec, port: int) -> Seat:
-    return Seat(f"{host.name}:{port}", host.name, host.zone, host.rack, host.leaving, serverless=port not in host.ports)
+def _seat(host: HostSpec, port: int, primary_zone: str) -> Seat:
+    return Seat(
+        f"{host.name}:{port}",
+        host.name,
+        host.zone,
+        host.rack,
+        host.leaving,
+        serverless=port not in host.ports,
+        in_primary_zone=bool(primary_zone) and host.zone == primary_zone,
+    )

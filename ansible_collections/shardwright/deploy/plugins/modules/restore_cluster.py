@@ -27,6 +27,9 @@ options:
   rebalance_primaries:
     description: Spread primaries evenly over zones, racks and hosts, by manual failovers.
     type: bool
+  rebalance_replicas:
+    description: Swap replicas until each shard is in two zones. Each takes a full copy.
+    type: bool
   primary:
     description: Make this server the primary. In a cluster, only if copies differ.
     type: str

@@ -23,6 +23,7 @@ from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.settings.control.read_clients import loads_with_clients
+from shardwright.modes.settings.restart_needs import ZONE
 from shardwright.ports import Answer, ReplyError, Transport
 from shardwright.server.commands import LIST_FUNCTIONS
 from shardwright.server.error_replies import silence_reason
@@ -46,6 +47,7 @@ ALWAYS = (
     "dir",
     ON_EXIT,
     *SIZED_DEFAULTS,
+    ZONE,
 )
 """Settings that are read even if `cluster.yml` does not name them.
 

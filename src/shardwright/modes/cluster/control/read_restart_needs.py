@@ -27,7 +27,9 @@ class RestartNeeds(shared.RestartNeeds):
             if seat in views and (found := new_announcements(views[seat], start))
         }
         outdated, refused = self.outdated(topology, views), frozenset(self.refused)
-        state = replace(state, unmanaged=self.unmanaged, storage_losses=self.storage_losses)
+        state = replace(
+            state, unmanaged=self.unmanaged, storage_losses=self.storage_losses, own_settings=self.own_settings
+        )
         return replace(state, outdated=outdated, announce=announce, refused=refused, memory=self.memory)
 
 

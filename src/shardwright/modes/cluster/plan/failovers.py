@@ -1,4 +1,4 @@
-"""Plans failovers if one failure domain has half of the primaries or more.
+"""Plans failovers if primaries are outside `primary_zone`, or if one failure domain has half of the primaries or more.
 
 With `even_primaries`, it spreads them evenly.
 
@@ -16,6 +16,8 @@ does not become whole after one failover, the next one must not start.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+
 from shardwright.model.plan import Failover, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.domain_losses import failovers_for_majority
@@ -24,6 +26,7 @@ from shardwright.modes.cluster.even_primaries import even_failovers
 from shardwright.modes.cluster.plan.rolling_restart import RollingRestart
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
+from shardwright.modes.replication.zones import in_primary_zone
 
 
 def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRestart) -> tuple[Phase, ...]:
@@ -35,9 +38,20 @@ def failover_phases(topology: Topology, state: ClusterState, rolled: RollingRest
         else _ready_replicas(shard, state, leading[shard.name])
         for shard in topology.shards
     }
-    limit = failover_limit(topology)
-    found = (even_failovers if topology.even_primaries else failovers_for_majority)(topology, leading, able)
-    return tuple(Phase("fail over", (Failover(node, leading[name]),), Until.FAILED_OVER, limit) for name, node in found)
+    steps, leading = [], dict(leading)
+    for choose in (even_failovers,) if topology.even_primaries else (_failovers_into_zone, failovers_for_majority):
+        for name, node in choose(topology, leading, able):
+            steps.append(Failover(node, leading[name]))
+            leading[name] = node
+    return tuple(Phase("fail over", (step,), Until.FAILED_OVER, failover_limit(topology)) for step in steps)
+
+
+def _failovers_into_zone(
+    topology: Topology, leading: Mapping[str, Seat], able: Mapping[str, Sequence[Seat]]
+) -> tuple[tuple[str, Seat], ...]:
+    """Spread the primaries that are outside the primary zone evenly within it. The others stay."""
+    heirs = {name: in_primary_zone(able[name]) for name, primary in leading.items() if not primary.in_primary_zone}
+    return even_failovers(topology, leading, heirs) if any(heirs.values()) else ()
 
 
 def _ready_replicas(shard: Shard, state: ClusterState, primary: Seat) -> list[Seat]:

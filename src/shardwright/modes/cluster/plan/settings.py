@@ -32,7 +32,7 @@ def settings_phases(
     differs = [
         step
         for node in topology.nodes
-        for step in setting_steps(node, state.nodes[node].view, _wanted(topology, state.nodes[node]))
+        for step in setting_steps(node, state.nodes[node].view, _wanted(topology, state, state.nodes[node]))
         if step not in earlier
     ]
     asked = [node for node in topology.nodes if node not in topology.left_out]
@@ -47,7 +47,7 @@ def settings_phases(
     return setting_phases(steps, untried - doubted, primaries, memory, back)
 
 
-def _wanted(topology: Topology, node: NodeState) -> dict[str, str]:
+def _wanted(topology: Topology, state: ClusterState, node: NodeState) -> dict[str, str]:
     """The settings that the server should have.
 
     If this run leaves the server's configuration file as it is, these are only temporary settings that an earlier run
@@ -56,7 +56,7 @@ def _wanted(topology: Topology, node: NodeState) -> dict[str, str]:
     """
     wanted = {**dict(topology.settings), **dict(topology.live)}
     if node.seat not in topology.left_out:
-        return wanted
+        return {**wanted, **state.own_settings.get(node.seat, {})}
     now, forming = node.view.settings, forming_settings(topology)
     lent = forming if all(now.get(n) == value for n, value in forming.items()) else {}
     lent |= {name: now[name] for name in (allow_replica_migration.SETTING,) if name in now}

@@ -11,6 +11,7 @@ error if members of a shard share a domain that `spread` keeps apart.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
@@ -19,7 +20,9 @@ from shardwright.modes.cluster.domain_losses import failovers_for_majority, fata
 from shardwright.modes.cluster.shard_copies import electable_copies, leading_nodes, live_copies
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.cluster.two_zones import is_in_one_zone, with_mixed_zones
 from shardwright.modes.replication.failure_levels import LEVELS, Label, labelled_levels
+from shardwright.modes.replication.zones import TWO_SITES, ZoneLoss, losses_text, outside_findings, primary_zone
 from shardwright.server.limits import replicas_to_write
 
 
@@ -29,14 +32,50 @@ def survival(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     copies = electable_copies(topology, state)
     best = _best_leading(topology)
     yield from shared_domains(topology)
+    yield from _shards_in_one_zone(topology)
+    zone = primary_zone(topology)
+    for shard in topology.shards:
+        if shard.name in leading:
+            yield from outside_findings(zone, shard.name, leading[shard.name], shard.members)
     for level, label, domains in labelled_levels(topology):
         lost = fatal_domains(copies, leading.values(), label, domains)
         possible = not fatal_domains([shard.members for shard in topology.shards], best, label, domains)
+        if level == "zone" and primary_zone(topology):  # the user wants the primaries together
+            possible = False
         stops = _stopping_writes(topology, state, label, [d for d in domains if d not in lost])
         if stops:
             yield _refusing(level, stops)
         if lost or not stops:
-            yield _finding(topology, level, len(domains), lost, possible)
+            finding = _finding(topology, level, len(domains), lost, possible)
+            if lost and level == "zone":
+                losses = _zone_losses(live_copies(topology, state), domains, lost, stops)
+                finding = replace(finding, message=finding.message + losses_text(losses))
+            yield finding
+
+
+def _zone_losses(
+    shards: Sequence[Sequence[Seat]], zones: Sequence[str], fatal: Sequence[str], stopping: Sequence[str]
+) -> dict[str, ZoneLoss]:
+    """`shards` has the members of each shard that have its current data."""
+    losses = dict.fromkeys(zones, ZoneLoss.SURVIVED)
+    losses |= dict.fromkeys(stopping, ZoneLoss.STOPS_WRITES)
+    losses |= dict.fromkeys(fatal, ZoneLoss.NEEDS_PROMOTION)
+    for members in shards:
+        if is_in_one_zone(members):
+            losses[members[0].zone] = ZoneLoss.LOSES_SHARD
+    return losses
+
+
+def _shards_in_one_zone(topology: Topology) -> Iterator[Finding]:
+    """Warn of shards that could have a member in a second zone."""
+    if topology.spread == "zone":  # then it is an error
+        return
+    mixed = with_mixed_zones(topology, [shard.primary for shard in topology.shards])
+    for shard, better in zip(topology.shards, mixed.shards, strict=True):
+        if is_in_one_zone(shard.members) and not is_in_one_zone(better.members):
+            text = f"all members of {shard.name} are in zone {shard.primary.zone}, though another zone has room"
+            hint = f"shardwright deploy {ENVIRONMENT} --rebalance-replicas  swaps replicas; each takes a full copy"
+            yield Finding("domain-shared", Severity.WARNING, shard.name, text, hint)
 
 
 def _stopping_writes(topology: Topology, state: ClusterState, label: Label, domains: Iterable[str]) -> tuple[str, ...]:
@@ -75,6 +114,8 @@ def _finding(topology: Topology, level: str, count: int, lost: tuple[str, ...], 
         if possible
         else f"use three or more {level}s, and keep each shard's members apart (now: {few})"
     )
+    if level == "zone" and primary_zone(topology):
+        hint = f"to prepare for the loss of a site: {TWO_SITES}"
     return Finding(f"{level}-loss-fatal", Severity.ERROR if possible else Severity.INFO, names, message, hint)
 
 

@@ -12,8 +12,9 @@ from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.await_saved import await_saved
 from shardwright.modes.replication.control.compare_replicas import differing_replicas
 from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
-from shardwright.modes.replication.maintenance import Group, Member
+from shardwright.modes.replication.maintenance import Group, Member, safe_successors
 from shardwright.modes.replication.roll import restart_limit
+from shardwright.modes.replication.zones import in_primary_zone
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.before_kill import plan_before_kill
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
@@ -96,9 +97,11 @@ class SentinelMaintenance:
                 hazards.append(Hazard(HazardKind.SUSPENDS_FAILOVER, host, text))
         return hazards
 
-    def spread(self, groups: Sequence[Group]) -> list[Failover]:  # noqa: ARG002 - as in `Maintenance`
-        """None: there is one primary."""
-        return []
+    def spread(self, groups: Sequence[Group]) -> list[Failover]:
+        """See `Maintenance.spread`. The only primary returns to the primary zone."""
+        (group,) = groups
+        heirs = in_primary_zone(safe_successors(group))
+        return [Failover(heirs[0], group.primary.seat)] if heirs and not group.primary.seat.in_primary_zone else []
 
     def _carry_out(self, phase: Phase) -> None:
         self._runner.carry_out(phase, self._state)
@@ -117,3 +120,13 @@ class SentinelMaintenance:
             raise ApplyError("reboot-undeployed", text, hint="deploy first, then run the same command again")
         primary = members.pop(state.primary)
         return [Group(self._topology.primary_name, primary, tuple(members.values()))]
+
+
+def return_to_primary_zone(topology: Topology, context: RunContext) -> None:
+    """See `Mode.spread_primaries`."""
+    if incomplete(topology, observe(topology, context.transport)):
+        return
+    maintenance = SentinelMaintenance(topology, context)
+    for step in maintenance.spread(maintenance.look()):
+        if not differing_replicas({step.node: step.primary}, context):
+            maintenance.fail_over(step)

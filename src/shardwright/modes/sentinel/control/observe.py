@@ -19,6 +19,7 @@ from shardwright.modes.sentinel.parsing import (
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
 from shardwright.modes.settings.control.read_clients import loads_with_clients
+from shardwright.modes.settings.restart_needs import ZONE
 from shardwright.ports import Answer, Command, Transport
 from shardwright.server.error_replies import silence_reason
 from shardwright.server.last_save import ON_EXIT
@@ -30,6 +31,7 @@ ALWAYS = (
     *("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", ON_EXIT),
     *("cluster-enabled", "dir", ANNOUNCED_IP, ANNOUNCED_PORT),
     *SIZED_DEFAULTS,
+    ZONE,
 )
 """Settings to read even if `cluster.yml` does not have them. They are needed to judge other changes, and to check
 the data directory and the announced address."""

@@ -38,7 +38,9 @@ class RestartNeeds(shared.RestartNeeds):
         for seat, view in state.sentinels.items():
             if seat in self.starts and (reasons := self._reasons(topology, seat, view, self.starts[seat])):
                 outdated[seat] = reasons
-        state = replace(state, unmanaged=self.unmanaged, storage_losses=self.storage_losses)
+        state = replace(
+            state, unmanaged=self.unmanaged, storage_losses=self.storage_losses, own_settings=self.own_settings
+        )
         return replace(state, outdated=outdated, refused=frozenset(self.refused), memory=self.memory)
 
     def _reasons(self, topology: Topology, seat: Seat, view: SentinelView, start: StartState) -> tuple[str, ...]:

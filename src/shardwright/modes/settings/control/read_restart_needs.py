@@ -17,6 +17,7 @@ from shardwright.model.wire import Silence
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.settings.due_defaults import due_defaults
 from shardwright.modes.settings.restart_needs import (
+    ZONE,
     dropped_settings,
     is_same_process,
     reasons_by_host,
@@ -62,6 +63,12 @@ class RestartNeeds:
     def memory(self) -> dict[Seat, int]:
         """Available memory in bytes on the host of each server, if known."""
         return {seat: start.memory for seat, start in self.starts.items() if start.memory}
+
+    @property
+    def own_settings(self) -> dict[Seat, dict[str, str]]:
+        """The zone of each server whose file has one, or had one. Adopted servers keep theirs."""
+        starts = {seat: start for seat, start in self.starts.items() if ZONE in start.lines or ZONE in start.named}
+        return {seat: {ZONE: start.lines.get(ZONE, "")} for seat, start in starts.items()}
 
     @property
     def storage_losses(self) -> dict[Seat, str]:

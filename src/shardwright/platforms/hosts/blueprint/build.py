@@ -224,6 +224,7 @@ def _running(
         certificate_digest=certificates.leaf(seat).digest if certificates is not None else "",
         dns_only=certificates is not None and site.host.name in (certificates.dns_only | certificates.public_only),
         peers=peers,
+        zone=seat.zone,
     )
     instance = Instance(
         seat=seat,

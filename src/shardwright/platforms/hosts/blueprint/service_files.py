@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from shardwright.engines import engine_of
 from shardwright.model.process import SERVER, Process
 from shardwright.platforms.hosts.blueprint.model import File, KernelSetting
+from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.rendering import render
 from shardwright.server.file_quoting import FILTERS
 from shardwright.spec.model import ServiceManager
@@ -71,6 +72,8 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
         "keeps": next((" ".join(one.process.keeps) for one in running if one.process.name == SERVER), ""),
         "sentinels": " ".join(site.sentinels) if watchers else "",
         "servers": " ".join(site.servers) if watchers else "",
+        "zones": len({host.zone for host in site.spec.hosts}) > 1 and bool(site.spec.replicas),
+        "preferred": " ".join(_in_primary_zone(site)),
         "standalone": site.needs.alone,
         "primary_name": watchers.primary_name if watchers else "",
     }
@@ -78,6 +81,15 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     if site.manager is ServiceManager.DIRECT:
         found.append(_script(site, site.paths.control, "sh/service.sh.j2", values))
     return tuple(found)
+
+
+def _in_primary_zone(site: Site) -> list[str]:
+    """The servers in the primary zone, as ``address:port`` with each port under which their peers may list them."""
+    addresses = []
+    for seat, endpoint in endpoints_of(site.spec).items():
+        if seat.in_primary_zone:
+            addresses += [f"{endpoint.host}:{port}" for port in sorted({endpoint.port, endpoint.peer_port})]
+    return addresses
 
 
 def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:

@@ -208,7 +208,7 @@ one_instance() { # name|config|data|started|pidfile
     say pidfile "$name" "$pid"
     [ -e "$data/.shardwright-running" ] || say unmarked "$name"
     ! has_lost_aof || say aof-lost "$name"
-    [ ! -d "$data/aside" ] || say aside "$name"
+    { [ ! -d "$data/aside" ] && [ ! -d "$data/.shardwright-cut-off" ]; } || say aside "$name"
   fi
   first=
   if [ -n "$started" ] && read_theirs "$started"; then say started "$name" "$first"; fi

@@ -26,6 +26,9 @@ argument_specs:
       shardwright_rebalance_primaries:
         description: Spread primaries evenly over zones, racks and hosts, by manual failovers.
         type: bool
+      shardwright_rebalance_replicas:
+        description: Swap replicas until each shard is in two zones. Each takes a full copy.
+        type: bool
       shardwright_primary:
         description: Make this server the primary. In a cluster, only if copies differ.
         type: str

@@ -1,0 +1,68 @@
+"""What a run adds to a recovery if the missing hosts may still run behind a broken link, and what it tells the user."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from shardwright.app.session import Session
+from shardwright.errors import ShardwrightError
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Phase, RaiseEpoch
+from shardwright.model.seat import Seat
+from shardwright.modes.replication.control.survey import stopped_servers
+from shardwright.modes.replication.recovery import RAISE_EPOCHS, Recovery
+
+
+def keeps_cut_off_primary(session: Session, obstacle: ShardwrightError, surveyed: Sequence[Recovery]) -> bool:
+    """Whether a primary in the primary zone must go on without the silent members. Offers that, if it lacks the consent.
+
+    With Sentinels, it needs no promotion. But it may have no replica left, or most Sentinels may have replaced it unseen.
+    """
+    if session.environment.spec.mode.sharded or not surveyed:
+        return False
+    (recovery,) = surveyed
+    primary = recovery.shard.primary
+    if recovery.leader is not primary or primary.unknown or not (primary.seat and primary.seat.in_primary_zone):
+        return False
+    if not (recovery.may_be_split or all(member.unknown for member in recovery.shard.replicas)):
+        return False
+    is_allowed = HazardKind.DISCARDS_WRITES in session.request.allow
+    if not is_allowed and not obstacle.offers_consent:
+        obstacle.hint += (
+            f". If that is not possible now, to keep {primary.name} as the primary, and give up what the silent hosts "
+            f"write meanwhile: shardwright deploy {ENVIRONMENT} --data allow=discards-writes"
+        )
+        obstacle.offers_consent = True
+    return is_allowed
+
+
+def note_return(obstacle: ShardwrightError, outlook: str) -> None:
+    """Add the result of `raise_epochs` to the error that ends the run."""
+    if outlook:
+        obstacle.context["when the missing hosts return"] = outlook
+
+
+def tell_service(session: Session, obstacle: ShardwrightError, *, is_chosen: bool) -> None:
+    """The run fails because hosts are missing. Add what matters more: whether the others serve the clients."""
+    with session.context() as context:
+        lack = session.environment.mode.await_service(context, is_chosen=is_chosen)
+        silent = stopped_servers(session.environment.servers.nodes, context.transport)
+    if lack:
+        obstacle.context["clients may not be served"] = lack
+    else:
+        obstacle.context["clients are served"] = "every shard has a primary that accepts writes"
+    if hosts := dict.fromkeys(seat.host for seat in sorted(silent)):
+        obstacle.context["still missing"] = ", ".join(hosts)
+
+
+def raise_epochs(session: Session, heirs: Collection[Seat]) -> str:
+    """See `Mode.raise_epochs`."""
+    with session.context() as context:
+        return session.environment.mode.raise_epochs(context, heirs)
+
+
+def epoch_phases(recoveries: Sequence[Recovery]) -> Iterator[Phase]:
+    """For a preview. With Sentinels, the run raises the leader's epoch on them."""
+    leaders = [recovery.leader for recovery in recoveries if recovery.leader and not recovery.leader.unknown]
+    yield Phase(RAISE_EPOCHS, tuple(RaiseEpoch(leader.seat) for leader in leaders if leader.seat))

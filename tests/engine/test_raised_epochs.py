@@ -1,0 +1,32 @@
+"""Each engine lets the survivors of a split get well ahead of the silent nodes."""
+
+import re
+
+import pytest
+from tests.kit.clusters import lab
+from tests.kit.releases import each_release
+
+from shardwright.modes.cluster.mode import ClusterMode
+
+pytestmark = pytest.mark.engine
+
+
+@each_release
+def test_all_new_primaries_are_as_far_ahead_as_the_run_says(tmp_path, binary):
+    with lab(tmp_path, binary=binary) as made:
+        made.deploy()
+        before = int(made[0].execute_command("CLUSTER INFO")["cluster_current_epoch"])
+        kept, *others = made.topology.shards
+        heirs = [shard.members[1] for shard in others]
+        survivors = [n for n, server in enumerate(made.servers) if server.seat in (kept.primary, *heirs)]
+        for n, server in enumerate(made.servers):
+            if n not in survivors:
+                server.kill()
+        mode = ClusterMode(None, made.topology)
+        outlook = mode.raise_epochs(made.context(), heirs)
+        lead = int(re.search(r"unless they hold (\d+) elections", outlook)[1])
+        for seat in heirs:
+            mode.promote(made.context(), seat, deposes=False)
+        assert mode.await_service(made.context(), is_chosen=True) == ""
+        epochs = [int(made[n].execute_command("CLUSTER INFO")["cluster_my_epoch"]) for n in survivors]
+        assert min(epochs) - before >= lead > 30

@@ -1,0 +1,1 @@
+"""Splits of a deployment in two sites."""
