@@ -112,7 +112,9 @@ def _refusal_of(session: Session, recoveries: Sequence[Recovery]) -> PlanError |
     due = [recovery for recovery in recoveries if not recovery.elects and not _awaits_primary(recovery)]
     if question := unclear(due):
         return question
-    waits = [hazard for recovery in due if _waits_for_ever(recovery) for hazard in recovery.wait_hazards]
+    # A disk that was not mounted in time may have the newest copy.
+    unsure = [one for one in due if _waits_for_ever(one) or any(member.late for member in one.awaited)]
+    waits = [hazard for recovery in unsure for hazard in recovery.wait_hazards]
     refusal = missing_consent((*_hazards(due), *waits), session.request.allow, "the recovery")
     if refusal is not None:
         refusal.hint += "".join(_newer_backups(session, due))

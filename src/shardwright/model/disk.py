@@ -92,6 +92,7 @@ class Disk:
         waiting: why its guard waits, or has refused the start; empty if it does neither.
         failed_replicas: see `FailedReplica`.
         replaced: the directories of `aside` with the files of a primary that was replaced while it was cut off.
+        late: whether it is unknown because it could not be mounted in time.
     """
 
     unknown: str = ""
@@ -111,6 +112,7 @@ class Disk:
     waiting: str = ""
     failed_replicas: tuple[FailedReplica, ...] = ()
     replaced: frozenset[str] = frozenset()
+    late: bool = False
 
 
 NOT_LOOKED_AT = Disk(unknown="its disk was not checked")
