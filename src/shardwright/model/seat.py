@@ -25,6 +25,7 @@ class Seat:
         rack: failure domain within the zone; empty if none is given.
         leaving: whether its host is to be emptied.
         shard: shard that the platform assigned to it; empty if placement decides.
+        cordoned: whether a drain may end its server at any moment. No failover is planned to it.
         redirects: whether it stays in the cluster without slots, to redirect clients that know only its address.
         serverless: whether it has only a Sentinel, and no server.
         in_primary_zone: whether its zone is the `primary_zone` of `cluster.yml`.
@@ -36,6 +37,7 @@ class Seat:
     rack: str = ""
     leaving: bool = False
     shard: str = ""
+    cordoned: bool = False
     redirects: bool = False
     serverless: bool = False
     in_primary_zone: bool = False

@@ -10,12 +10,14 @@ import pytest
 from tests.unit.cluster.captured import VERSIONS, changed, nodes, observation, topology
 
 from shardwright.model.endpoint import NodeId
+from shardwright.model.plan import Failover
 from shardwright.model.report import Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Health, NodeView, Observation, PeerView, Role
+from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.cluster.verify import verify
 from shardwright.server.load import ServerLoad
@@ -403,6 +405,18 @@ def test_a_loss_that_no_layout_survives_is_only_information() -> None:
     (finding,) = [f for f in found.findings if f.code == "zone-loss-fatal"]
     assert (finding.subject, finding.severity) == ("a, b, c", Severity.INFO)
     assert "three or more" in finding.hint
+
+
+@pytest.mark.parametrize("cordoned", [False, True])
+def test_no_failover_to_a_cordoned_node_is_planned_or_demanded(cordoned: bool) -> None:
+    wanted = in_zones("aabbcc")
+    shards = tuple(
+        replace(shard, members=tuple(replace(n, cordoned=cordoned and n.zone == "c") for n in shard.members))
+        for shard in wanted.shards
+    )
+    wanted = replace(wanted, shards=shards)
+    heirs = {step.node.zone for step in plan(wanted, merge_views(seen())).steps if isinstance(step, Failover)}
+    assert ("c" in heirs, report(seen(), wanted).healthy) == (not cordoned, cordoned)
 
 
 def test_a_shard_off_its_quota_is_a_warning() -> None:

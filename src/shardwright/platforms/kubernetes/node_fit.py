@@ -9,6 +9,8 @@ from shardwright.platforms.kubernetes.manifests import ZONE_LABEL
 from shardwright.spec.model import Domain
 
 Object = Mapping[str, Any]
+_DRAINING = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption")
+"""The taints that autoscalers set in place of a cordon."""
 
 
 def name_of(node: Object) -> str:
@@ -25,6 +27,13 @@ def readiness(node: Object) -> Object:
 def taints(node: Object) -> list[Object]:
     """The taints of a node."""
     return list((node.get("spec") or {}).get("taints") or ())
+
+
+def is_cordoned(node: Object) -> bool:
+    """Whether a node is closed to new pods, as before a drain."""
+    if (node.get("spec") or {}).get("unschedulable"):
+        return True
+    return any(taint["key"] in _DRAINING for taint in taints(node))
 
 
 def can_mount(node: Object, volume: Object) -> bool:

@@ -57,5 +57,5 @@ def _failovers_into_zone(
 def _ready_replicas(shard: Shard, state: ClusterState, primary: Seat) -> list[Seat]:
     """Replicas of the primary that are linked and not copying. Members that are not its replicas yet do not count."""
     primary_id = state.nodes[primary].id
-    seen = [(node, state.nodes[node]) for node in shard.members if node != primary]
+    seen = [(node, state.nodes[node]) for node in shard.members if node != primary and not node.cordoned]
     return [n for n, s in seen if s.primary_id == primary_id and s.view.primary_link_up and not s.view.syncing]

@@ -116,13 +116,19 @@ def _finding(topology: Topology, level: str, count: int, lost: tuple[str, ...], 
     )
     if level == "zone" and primary_zone(topology):
         hint = f"to prepare for the loss of a site: {TWO_SITES}"
+    cordoned = sorted({node.host for shard in topology.shards for node in shard.members if node.cordoned})
+    if cordoned and not possible:
+        hint = f"finish the drain of {', '.join(cordoned)}, or uncordon; and {hint}"
     return Finding(f"{level}-loss-fatal", Severity.ERROR if possible else Severity.INFO, names, message, hint)
 
 
 def _best_leading(topology: Topology) -> list[Seat]:
     """The best distribution of primaries that the topology allows when all members are up."""
-    preferred = {shard.name: shard.primary for shard in topology.shards}
-    changed = failovers_for_majority(topology, preferred, {shard.name: shard.members for shard in topology.shards})
+    preferred, able = {}, {}
+    for shard in topology.shards:
+        able[shard.name] = [node for node in shard.members if not node.cordoned]
+        preferred[shard.name] = min((shard.primary, *shard.members), key=lambda node: node.cordoned)
+    changed = failovers_for_majority(topology, preferred, able)
     return [*{**preferred, **dict(changed)}.values()]
 
 

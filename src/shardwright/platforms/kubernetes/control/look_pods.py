@@ -16,10 +16,12 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.containers import service_name
 from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
-from shardwright.platforms.kubernetes.control.label_nodes import node_labels
+from shardwright.platforms.kubernetes.control.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
 from shardwright.platforms.kubernetes.expose import LABEL, announcements, placed
 from shardwright.platforms.kubernetes.manifests import ZONE_LABEL, pods_of
+from shardwright.platforms.kubernetes.node_fit import is_cordoned, name_of
+from shardwright.platforms.kubernetes.ownership import labels_of
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import PodState, pod_state
 from shardwright.spec.expose_model import OuterAddress
@@ -65,7 +67,9 @@ class Places:
         Raises:
             PlanError: ``adopted-pods-missing``: there are none of either.
         """
-        zones, port = _zones(api), pods_of(spec).port
+        nodes, port = if_allowed(lambda: read_nodes(api)), pods_of(spec).port
+        zones = {name_of(node): labels_of(node).get(ZONE_LABEL, "") for node in nodes} if nodes is not None else None
+        cordoned = {name_of(node) for node in nodes or () if is_cordoned(node)}
         labels = pods_of(spec).adopt
         adopted = sorted(map(pod_state, read_adopted(api, labels)), key=lambda pod: pod.name) if labels else []
         if labels and not adopted and not pods:
@@ -73,7 +77,14 @@ class Places:
         surplus = {*pods} - {seat.name for seat in declared_seats(spec)} if needs.surplus_marked else set()
         self.findings = (*_doubts(spec, zones, pods.values()), *_moving(spec, adopted))
         self.seats = tuple(
-            Seat(pod.name, pod.node, (zones or {}).get(pod.node, ""), leaving=pod.name in surplus, shard=pod.shard)
+            Seat(
+                pod.name,
+                pod.node,
+                (zones or {}).get(pod.node, ""),
+                leaving=pod.name in surplus,
+                shard=pod.shard,
+                cordoned=pod.node in cordoned,
+            )
             for pod in sorted(pods.values(), key=lambda pod: pod.name)
             if pod.shard
         )
@@ -117,12 +128,6 @@ def _moving(spec: ClusterSpec, adopted: Sequence[PodState]) -> tuple[Finding, ..
     text = f"{', '.join(pod.name for pod in adopted)} stay in the cluster, to redirect clients that know only them"
     hint = f"when all clients use the Service {spec.name}, delete their StatefulSet, wait half a minute, and deploy"
     return (Finding("pods-adopted", Severity.INFO, spec.name, text, hint),)
-
-
-def _zones(api: Api) -> dict[str, str] | None:
-    """The zone of each node; None if we lack the right to read nodes."""
-    nodes = if_allowed(lambda: node_labels(api))
-    return {name: labels.get(ZONE_LABEL, "") for name, labels in nodes.items()} if nodes is not None else None
 
 
 def _doubts(spec: ClusterSpec, zones: Mapping[str, str] | None, pods: Iterable[PodState]) -> tuple[Finding, ...]:
