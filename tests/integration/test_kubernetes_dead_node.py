@@ -1,7 +1,5 @@
 """A node of a real Kubernetes dies for good. The tests of a class share one deployment, and each leaves it whole."""
 
-import json
-import os
 import re
 import secrets
 from contextlib import ExitStack, contextmanager
@@ -18,10 +16,14 @@ from tests.kit.dead_node import (
     is_spread,
     mark_out_of_service,
     move_reconciler_to_fullest_node,
+    network_volumes,
     node_of_reconciler,
+    on_node,
     only_primaries_on,
     take_over_on,
     until,
+    volumes,
+    with_new_volumes,
 )
 from tests.kit.helm import Release, needs_helm
 from tests.kit.pods import import_engine, lost_writes, pods_of
@@ -30,19 +32,6 @@ from tests.kit.sentinel_pods import MODE, SentinelPods
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1200)]
-
-
-def volumes(pods):
-    path = "--output=jsonpath={range .items[*]}{.metadata.name}={.spec.volumeName} {end}"
-    return dict(pair.removeprefix("data-").split("=") for pair in pods.kubectl("get", "pvc", path).split())
-
-
-def with_new_volumes(pods, before):
-    return {name for name, volume in volumes(pods).items() if volume != before[name]}
-
-
-def on_node(pods, node):
-    return {name: one for name, one in members(pods).items() if one["node"] == node}
 
 
 @contextmanager
@@ -113,28 +102,9 @@ def deploy(pods, *words, code=0):
 
 @pytest.fixture
 def shared(kubernetes, tmp_path):
-    """Directories of this machine stand in for network volumes: each node can mount them."""
-    with alone(kubernetes, tmp_path) as pods:
-        metadata = {"name": pods.space, "labels": {"test": pods.space}}
-        kind = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata}
-        kind |= {"provisioner": "kubernetes.io/no-provisioner", "reclaimPolicy": "Retain"}
-        objects = [kind | {"volumeBindingMode": "WaitForFirstConsumer"}]
-        for number in range(9):
-            (directory := tmp_path / f"volume-{number}").mkdir()
-            os.chown(directory, 999, 999)
-            spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": pods.space}
-            volume = {
-                "apiVersion": "v1",
-                "kind": "PersistentVolume",
-                "spec": spec | {"hostPath": {"path": str(directory)}},
-            }
-            objects.append(volume | {"metadata": metadata | {"name": f"{pods.space}-{number}"}})
-        pods.lab.kubectl(
-            "apply", "--filename=-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        )
+    with alone(kubernetes, tmp_path) as pods, network_volumes(pods):
         pods.write(("storage: {size: 1Gi}", f"storage: {{size: 1Gi, storageClassName: {pods.space}}}\n  healAfter: 1"))
         yield pods
-    pods.lab.kubectl("delete", "storageclass,pv", f"--selector=test={pods.space}", "--wait=false")
 
 
 def test_a_silent_node_is_left_only_after_a_vote_and_only_a_fenced_one_hands_over_its_volumes(shared):
@@ -152,6 +122,7 @@ def test_a_silent_node_is_left_only_after_a_vote_and_only_a_fenced_one_hands_ove
             assert has_all_replicas(members(pods), without=node)
             assert with_new_volumes(pods, before) == {*lost}
         before = volumes(pods)
+        assert "to an emptier one, with its volume" in deploy(pods, "--dry")
         deploy(pods)
         assert (is_healed(members(pods)), len(on_node(pods, node)), volumes(pods)) == (True, 2, before)
 

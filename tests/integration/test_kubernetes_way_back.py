@@ -29,6 +29,7 @@ CHANGES = [
         "resources": {"requests": {"cpu": f"{n}0m"}, "limits": {"cpu": n}},
         "sidecarResources": {"requests": {"cpu": f"{n}m"}, "limits": {"cpu": n}},
         "healAfter": 3600 * n,
+        "retireAfter": 3600 * n,
         "access": access,
         "adopt": {"app": f"gone-{n}"},
         "serviceAccountName": ("deployer", "default")[n - 1],

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 import threading
 import time
 from collections import Counter
@@ -74,6 +76,41 @@ def dead(pods: Pods, node: str) -> Iterator[None]:
         pods.lab.start(node)
         if TAINT in pods.kubectl("get", "node", node, "--output=jsonpath={.spec.taints}"):
             pods.kubectl("taint", "node", node, f"{TAINT}-")
+
+
+def volumes(pods):
+    path = "--output=jsonpath={range .items[*]}{.metadata.name}={.spec.volumeName} {end}"
+    return dict(pair.removeprefix("data-").split("=") for pair in pods.kubectl("get", "pvc", path).split())
+
+
+def with_new_volumes(pods, before):
+    return {name for name, volume in volumes(pods).items() if volume != before[name]}
+
+
+def on_node(pods, node):
+    return {name: one for name, one in members(pods).items() if one["node"] == node}
+
+
+@contextmanager
+def network_volumes(pods: Pods) -> Iterator[None]:
+    """A StorageClass with the name of the namespace. Its volumes are directories of this machine, which all nodes see."""
+    metadata = {"name": pods.space, "labels": {"test": pods.space}}
+    kind = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata}
+    kind |= {"provisioner": "kubernetes.io/no-provisioner", "reclaimPolicy": "Retain"}
+    objects = [kind | {"volumeBindingMode": "WaitForFirstConsumer"}]
+    for number in range(9):
+        (directory := pods.directory / f"volume-{number}").mkdir()
+        os.chown(directory, 999, 999)
+        spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": pods.space}
+        volume = {
+            "apiVersion": "v1",
+            "kind": "PersistentVolume",
+            "spec": spec | {"hostPath": {"path": str(directory)}},
+        }
+        objects.append(volume | {"metadata": metadata | {"name": f"{pods.space}-{number}"}})
+    pods.lab.kubectl("apply", "--filename=-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    yield
+    pods.lab.kubectl("delete", "storageclass,pv", f"--selector=test={pods.space}", "--wait=false")
 
 
 def await_silence(pods: Pods, node: str) -> None:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import os
+import secrets
 import shutil
 import subprocess
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
 import yaml
 from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT
-from tests.kit.pods import Pods
+from tests.kit.kubernetes import KubernetesLab
+from tests.kit.pods import Pods, import_engine, pods_of
 from tests.kit.waiting import wait_for
 
 CHART = ROOT / "charts/shardwright"
@@ -106,3 +109,17 @@ class Release:
         logs = self.pods.lab.kubectl_command(f"--namespace={self.pods.space}", "logs", "deployment/cache-reconciler")
         done = subprocess.run([*logs, "--tail=60"], capture_output=True, text=True, timeout=60)
         return self.pods.kubectl("get", "pods", "--output=wide") + done.stdout + done.stderr
+
+
+@contextmanager
+def release_of(lab: KubernetesLab, tool_image: str, directory: Path) -> Iterator[Release]:
+    """A release that is not installed yet, in a new namespace. At the end, its pods and claims are deleted at once."""
+    space = f"helm-{secrets.token_hex(3)}"
+    with pods_of(lab, directory, import_engine(lab, directory), space) as pods:
+        release = Release(pods, tool_image)
+        try:
+            yield release
+        finally:
+            print(release.troubles(), pods.kubectl("events", "--for=configmap/cache-status"))  # shown after a failure
+            pods.kubectl("delete", "deployments,statefulsets,pods,pvc", "--all", "--grace-period=1", "--wait=false")
+            lab.kubectl("delete", "clusterrole,clusterrolebinding", f"shardwright:{space}:cache", "--ignore-not-found")

@@ -221,7 +221,7 @@ class Deploy:
                 session.mode.check_saved_plan(context, self.saved_plan)
 
     def replace_lost_members(self) -> None:
-        """If a machine is dead for good, let replicas take over from it, and have its members made again elsewhere."""
+        """If a machine is dead or retired, let replicas take over from it, and have its members made again elsewhere."""
         session = self.session
         if (healing := session.site.healing()) is None or not healing.has_lost_members:
             return
@@ -305,12 +305,12 @@ class Deploy:
             raise refusal
 
     def restore_spread(self) -> None:
-        """After the loss of a machine, move replicas to one that has come, with a proof after each."""
+        """After drains or the loss of a machine, move replicas to one that has come, with a proof after each."""
         session = self.session
         if self.saved_plan is not None or self.restores or (healing := session.site.healing()) is None:
             return
-        while session.proof is not None and session.proof.report.healthy and healing.move_back():
-            self.converge()
+        if session.proof is not None and session.proof.report.healthy:
+            healing.restore_spread(self.converge)
 
     def finish(self) -> None:
         """Do what had to wait for the proof, such as deleting emptied pods. Nothing is done without one."""

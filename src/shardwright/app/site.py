@@ -106,14 +106,14 @@ class Site(Protocol):
         """The job that removes what was deployed, as the request says. Call `look` first."""
 
     def healing(self) -> Healing | None:
-        """What moves members away from dead machines, and back; None if the last inspection has found no need."""
+        """What moves members away from dead or drained machines, and back; None if servers stay where they are."""
 
     def power(self) -> Power:
         """What stops and starts the whole deployment. Call `look` first."""
 
 
 class Healing(Protocol):
-    """Makes the members of dead machines again elsewhere. Each method may raise `ShardwrightError`."""
+    """Makes the members of dead or drained machines again elsewhere. Each method may raise `ShardwrightError`."""
 
     @property
     def has_lost_members(self) -> bool:
@@ -125,8 +125,8 @@ class Healing(Protocol):
     def replace_lost_members(self, recoveries: Sequence[Recovery], promote: Callable[[], object]) -> None:
         """Judge the lost copies, call `promote`, and have the members made again. Inspect the site again afterwards."""
 
-    def move_back(self) -> bool:
-        """After a proof: move one replica to a machine that has come back. Returns whether there was one to move."""
+    def restore_spread(self, converge: Callable[[], object]) -> None:
+        """After a proof: move replicas to machines that have come, and call `converge` after each."""
 
 
 class Power(Protocol):

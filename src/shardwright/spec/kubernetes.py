@@ -122,6 +122,7 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         sidecar_resources=json.dumps(section.sidecarResources.model_dump(exclude_unset=True), sort_keys=True),
         memory=_limit(section),
         heal_after=section.healAfter,
+        retire_after=section.retireAfter,
     )
 
 

@@ -367,6 +367,7 @@ class KubernetesSpec:
         sidecar_resources: resources of each other container, as JSON text.
         memory: memory limit of a container in bytes; 0 for none.
         heal_after: seconds after which the members of a silent node get new volumes on other nodes; 0 for never.
+        retire_after: the same for members that wait for their local volumes on a drained node.
     """
 
     image: str
@@ -396,6 +397,7 @@ class KubernetesSpec:
     sidecar_resources: str = "{}"
     memory: int = 0
     heal_after: int = 0
+    retire_after: int = 0
 
     @property
     def security_context(self) -> dict[str, Any]:

@@ -240,6 +240,9 @@ class KubernetesSection(Section):
     healAfter: Annotated[int, _between(0, 604_800, "heal-after-out-of-range", "seconds")] = Field(
         default=0, description="seconds after which the members of a silent node are made again elsewhere; 0: never"
     )
+    retireAfter: Annotated[int, _between(0, 604_800, "heal-after-out-of-range", "seconds")] = Field(
+        default=0, description="seconds after which an evicted member gives up its volume on a drained node; 0: never"
+    )
     expose: ExposeSection | None = Field(default=None, description="Services for clients outside Kubernetes")
     adopt: dict[str, str] = Field(default={}, description="labels of the pods of a cluster to take over")
     labels: dict[str, str] = Field(default={}, description="labels of all objects")

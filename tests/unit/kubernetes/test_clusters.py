@@ -213,6 +213,18 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
             platform.inspect()
 
 
+def test_a_release_needs_no_consent_beside_one_in_another_namespace() -> None:
+    with api_server() as there:
+        there.put("/api/v1/persistentvolumeclaims/data-cache-shard-1-0", {"metadata": {"namespace": "old"}})
+        there.put(
+            "/api/v1/namespaces/pods/configmaps/cache-spec", {"metadata": {"labels": {"shardwright/manages": "cache"}}}
+        )
+        api, known = Api(there.login, "", VirtualClock()), environment()
+        platform = KubernetesPlatform(known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())))
+        with pytest.raises(ShardwrightError, match="no default StorageClass"):  # the next check
+            platform.inspect()
+
+
 def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> None:
     text = SPEC.replace("resources:", "namespace: pods\n  storage: {nfs: {server: nas, path: /export}}\n  resources:")
     volume = {"spec": {"nfs": {"server": "nas", "path": "/export/cache-shard-1-0"}}}
@@ -222,6 +234,8 @@ def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> 
         api, allowed = Api(there.login, "", VirtualClock()), ("starts-second-cluster",)
         with pytest.raises(ShardwrightError, match="namespace old has its data in nas:/export"):
             refuse_second_cluster(api, environment(text).spec, allowed)
+        with pytest.raises(ShardwrightError, match="namespace old has its data in nas:/export"):
+            refuse_second_cluster(api, environment(text).spec, (), of_chart=True)
         refuse_second_cluster(api, environment(text.replace("/export", "/other")).spec, allowed)
 
 

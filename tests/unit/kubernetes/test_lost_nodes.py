@@ -1,4 +1,4 @@
-"""Which members a dead node has taken with it, and what a deploy does about them, on the objects of a fake API server."""
+"""Which members a dead or drained node has taken with it, and what a deploy does about them, on a fake API server."""
 
 import re
 from dataclasses import replace
@@ -14,15 +14,15 @@ from tests.kit.pod_specs import SPEC
 
 from shardwright.app.environment import Environment
 from shardwright.app.kubernetes import healing
-from shardwright.app.kubernetes.respread import Respread
 from shardwright.app.reconcile.node_watch import NodeWatch
+from shardwright.app.request import Request
+from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.disk import Position, Start
-from shardwright.model.progress import no_progress
+from shardwright.model.run import Command
 from shardwright.modes.replication.recovery import recover
 from shardwright.modes.replication.survey import Absence, Member, ShardSurvey
 from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.displaced import DISPLACED
 from shardwright.platforms.kubernetes.control.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.volumes import read_claims
@@ -59,9 +59,9 @@ SILENT, OVERDUE, FENCED = node("n1", "Unknown"), node("n1", "Unknown", minutes=1
 
 
 class World:
-    """One shard with members on n1 and n2. `healAfter` is ten minutes."""
+    """One shard with members on n1 and n2. `healAfter` is ten minutes. Pods and claims are one minute old."""
 
-    def __init__(self, there, first, volume=LOCAL, place="n1", spare=True, allowed=()):
+    def __init__(self, there, first, volume=LOCAL, place="n1", spare=True, allowed=(), retire_after=0):
         self.there, self.clock = there, VirtualClock()
         for one in filter(None, (first, node("n2"), spare and node("n3"))):
             there.put(f"/api/v1/nodes/{one['metadata']['name']}", one)
@@ -69,14 +69,14 @@ class World:
         for name, on in ((LOST, place), (KEEPER, "n2")):
             waiting = {"conditions": [{"reason": "Unschedulable"}]}
             status = {"containerStatuses": [{"state": {"running": {}}, "started": True}]} if on else waiting
-            metadata = {"uid": name, "labels": labels}
+            metadata = {"uid": name, "labels": labels, "creationTimestamp": (NOW - timedelta(minutes=1)).isoformat()}
             spec = {"nodeName": on, "containers": [{"image": "i"}]}
             there.put(f"{PODS}/{name}", {"metadata": metadata, "spec": spec, "status": status})
             there.put(f"{CLAIMS}/data-{name}", {"metadata": metadata, "spec": {"volumeName": f"of-{name}"}})
         rules = [{"key": volume[0], "operator": "In", "values": [volume[1]]}] if volume else []
         affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": rules}]}} if volume else None
         there.put(f"/api/v1/persistentvolumes/of-{LOST}", {"spec": {"nodeAffinity": affinity}})
-        text = SPEC.replace("resources:", "healAfter: 600\n  resources:")
+        text = SPEC.replace("resources:", f"healAfter: 600\n  retireAfter: {retire_after}\n  resources:")
         self.environment = Environment(Path("cluster.yml"), loads(text, env={"SHARDWRIGHT_PASSWORD": CANARY})[0])
         self.api, processes = Api(there.login, "", self.clock), next(iter(self.environment.mode.processes.values()))
         self.platform = KubernetesPlatform(self.environment.spec, self.api, self.clock, processes, allowed=allowed)
@@ -92,7 +92,7 @@ class World:
         new_claim = {"metadata": {"uid": "new"}, "spec": {}}
         self.clock.after(1, lambda: self.there.put(f"{CLAIMS}/data-{LOST}", new_claim))
         rollout = SimpleNamespace(lost=self.lost(), pods=read_pods(self.api, "cache"))
-        session, refusal = SimpleNamespace(progress=no_progress, require_lock=tuple), ""
+        session, refusal = Session(self.environment, self.platform, Request(Command.DEPLOY)), ""
         try:
             healing.PodHealing(session, self.platform, rollout).replace_lost_members([recover(shard)], tuple)
         except ShardwrightError as error:
@@ -234,26 +234,83 @@ def test_a_pod_fits_only_nodes_that_the_scheduler_would_consider():
     assert free({"tolerations": [{"key": "team", "value": "a"}], "nodeSelector": {ZONE: "z1"}}) == ["beside", "own"]
 
 
+CORDONED = node("n1") | {"spec": {"unschedulable": True}}
+DISRUPTED = node("n1", taints=[{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}])
+HANDED_OVER = shard(absence=Absence(3, failed=False, followed=KEEPER))
+ALL_CONSENTS = ("deletes-volumes", "fences-node", "discards-writes", "loses-shard")
+
+
 @pytest.mark.parametrize(
-    ("volume", "claim", "settings", "words"),
+    ("first", "volume", "place", "deleted"),
     [
-        (NETWORK, {}, "", "with its volume"),
-        ((HOST, "n3"), {}, "", "with a new volume"),
-        ((HOST, "n3"), {"uid": "not that of its volume"}, "", None),
-        (NETWORK, {"annotations": {}}, "", None),
-        (NETWORK, {}, "min-replicas-to-write", None),
+        (CORDONED, LOCAL, "", GIVEN_UP),
+        (DISRUPTED, LOCAL, "", GIVEN_UP),
+        (CORDONED, LOCAL, "n1", []),  # it is not evicted
+        (node("n1"), LOCAL, "", []),
+        (CORDONED, NETWORK, "", []),
+        (node("n1", zone="z9") | {"spec": CORDONED["spec"]}, (ZONE, "z9"), "", []),
     ],
 )
-def test_only_a_cluster_that_has_lost_a_node_moves_replicas_to_an_empty_one(there, volume, claim, settings, words):
-    world = World(there, node("n1"), volume, place="n3")
-    there.put(f"{PODS}/cache-shard-2-0", there.objects[f"{PODS}/{LOST}"] | {"metadata": {"uid": "2"}})
-    there.put("/api/v1/persistentvolumes/pvc-1", there.objects[f"/api/v1/persistentvolumes/of-{LOST}"])
-    marked = {"uid": "1", "labels": {"shardwright/cluster": "cache"}, "annotations": {DISPLACED: "n1"}}
-    there.put(f"{CLAIMS}/data-{LOST}", {"metadata": marked | claim, "spec": {"volumeName": "pvc-1"}})
-    if settings:
-        world.platform.spec = replace(world.platform.spec, settings=((settings, "1"),))
-    lines = Respread(SimpleNamespace(request=SimpleNamespace(restart=True)), world.platform).forecast()
-    assert [words in line for line in lines] == ([True] if words else [])
+def test_only_a_member_that_waits_for_the_disk_of_a_cordoned_node_is_retired(there, first, volume, place, deleted):
+    assert World(there, first, volume, place, retire_after=30).heal(HANDED_OVER) == (deleted, "")
+
+
+@pytest.mark.parametrize(
+    ("survey", "options", "words"),
+    [
+        (HANDED_OVER, {"retire_after": 0}, "retireAfter is not set"),
+        (HANDED_OVER, {"retire_after": 61}, "not yet waited for the 61 s"),
+        (HANDED_OVER, {"spare": False}, "no other node"),
+        (shard(elected=False), {}, "no other member has replaced it"),
+        (shard(), {}, "the link of cache-shard-1-1 broke"),
+        (shard(uptime=50), {}, "has restarted"),
+        (shard(elected=False, position=None), {}, "no running member"),
+    ],
+)
+def test_no_other_consent_gives_up_the_volume_of_a_drained_node(there, monkeypatch, survey, options, words):
+    monkeypatch.setattr(healing, "link_age", lambda *_: 160)
+    world = World(there, CORDONED, place="", allowed=ALL_CONSENTS, **{"retire_after": 30} | options)
+    assert world.heal(survey) == ([], "")
+    with pytest.raises(ShardwrightError, match=f"which is cordoned. It is kept, because .*{words}") as failure:
+        world.platform.wait.until_running([LOST])
+    assert "uncordon" in failure.value.hint
+
+
+@pytest.mark.parametrize(("linked", "deleted"), [(True, GIVEN_UP), (False, [])])
+def test_a_member_is_retired_only_while_all_others_are_in_step(there, linked, deleted):
+    world = World(there, CORDONED, place="", retire_after=30)
+    there.put(f"{PODS}/cache-shard-1-2", there.objects[f"{PODS}/{KEEPER}"])
+    third = Member("cache-shard-1-2", running=True, answers=True, linked=linked)
+    assert world.heal(replace(HANDED_OVER, replicas=(third,))) == (deleted, "")
+
+
+@pytest.mark.parametrize(
+    ("link_age", "source", "deleted"),
+    [(70, {}, GIVEN_UP), (50, {}, []), (None, {}, []), (70, {"dataSource": {"kind": "VolumeSnapshot"}}, [])],
+)
+def test_a_new_member_that_is_evicted_before_it_has_joined_is_retired(there, monkeypatch, link_age, source, deleted):
+    monkeypatch.setattr(healing, "link_age", lambda *_: link_age)
+    world = World(there, CORDONED, place="", retire_after=30)
+    there.put(f"/api/v1/persistentvolumes/pvc-{LOST}", there.objects[f"/api/v1/persistentvolumes/of-{LOST}"])
+    there.objects[f"{CLAIMS}/data-{LOST}"]["spec"] = {"volumeName": f"pvc-{LOST}", **source}
+    assert world.heal(shard(absence=None, replicated=9)) == (deleted, "")
+
+
+@pytest.mark.parametrize(
+    ("first", "place", "overdue"),
+    [(None, "", True), (SILENT | {"spec": CORDONED["spec"]}, "", True), (SILENT, "", False), (None, "n1", False)],
+)
+def test_a_node_may_be_turned_off_and_deleted_right_after_its_drain(there, first, place, overdue):
+    (member,) = World(there, first, place=place, retire_after=30).lost()
+    assert (member.overdue, member.fenced) == (overdue, False)
+
+
+@pytest.mark.parametrize("first", [CORDONED, None])
+@pytest.mark.parametrize(("retire_after", "is_news"), [(30, True), (90, False)])
+def test_the_reconciler_leaves_an_evicted_member_alone_until_its_time_is_up(there, first, retire_after, is_news):
+    world = World(there, first, place="", retire_after=retire_after)
+    watch = NodeWatch(world.api, world.clock, SimpleNamespace(environment=world.environment, members=None))
+    assert watch.has_news() == is_news
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,15 @@ from types import SimpleNamespace
 import pytest
 from tests.kit.fake_cluster.clock import VirtualClock
 
+from shardwright.app import recovery
 from shardwright.app.kubernetes.disks import Volumes
-from shardwright.errors import ApplyError
+from shardwright.errors import ApplyError, PlanError
+from shardwright.model.disk import Disk, Position
 from shardwright.model.progress import no_progress
+from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
+from shardwright.modes.replication.recovery import recover
+from shardwright.modes.replication.survey import ShardSurvey, member_at
 from shardwright.platforms.kubernetes.control.disk_pods import DiskPods, end_disk_pods
 from shardwright.platforms.kubernetes.control.readiness import Readiness
 from shardwright.platforms.kubernetes.control.try_modules import _await_result
@@ -108,6 +114,76 @@ def test_a_disk_pod_gets_more_time_once_it_exists(pods, limit):
     mounts._await({"one-0": "disk"})
     assert (mounts.running, "it has not started" in mounts.failures["one-0"]) == ({}, True)
     assert limit <= api.looks[-1] <= limit + 2
+
+
+def troubled(name, reason):
+    """An API with a pod that has this problem for ever."""
+    pod = pending(name, "n1")
+    if reason == "FailedScheduling":
+        pod["status"] = {"conditions": [{"reason": "Unschedulable"}]}
+    event = {"type": "Warning", "reason": reason, "involvedObject": pod["metadata"], "metadata": {}}
+    return FrozenApi("Pod", Pod=[pod], Event=[event]), pod
+
+
+@pytest.mark.parametrize(
+    ("reason", "needed", "limit"),
+    [
+        ("FailedScheduling", ["one-0"], 300),
+        ("FailedAttachVolume", ["one-0"], 480),
+        ("FailedMount", ["one-0"], 3),
+        ("FailedScheduling", [], 3),
+    ],
+)
+def test_a_disk_pod_that_is_needed_waits_out_what_is_temporary(reason, needed, limit):
+    api, _ = troubled("disk-0", reason)
+    mounts = DiskPods(api, api.clock, SPEC, dict, needed)
+    mounts._await({"one-0": "disk"})
+    assert (reason in mounts.failures["one-0"], bool(mounts.late)) == (True, limit > 3)
+    assert limit <= api.looks[-1] <= limit + 2
+
+
+@pytest.mark.parametrize(
+    ("ready", "record", "options", "waits"),
+    [
+        (False, "{}", {}, True),
+        (True, "{}", {}, False),
+        (False, "", {}, False),
+        (False, "{}", {"changing": ["one"]}, False),
+        (False, "{}", {"late": {"one-0"}}, False),
+    ],
+)
+def test_a_run_waits_only_for_a_copy_that_may_lead_and_only_once(ready, record, options, waits):
+    spec = SimpleNamespace(replicas=1, kubernetes=SimpleNamespace(nodes=()))
+    platform = SimpleNamespace(api=None, spec=spec, key_records=lambda: [record])
+    volumes = Volumes(platform, None, {"one-1": SimpleNamespace(ready=ready, leaving=False)}, **options)
+    assert bool(volumes._worth_waiting(["one-0"])) == waits
+
+
+def test_pods_get_their_volumes_when_kubernetes_detaches_them_after_six_minutes():
+    running = {"containerStatuses": [{"state": {"running": {}}}]}
+    api, pod = troubled("disk-0", "FailedAttachVolume")
+    api.clock.after(400, lambda: pod.update(status=running))
+    mounts = DiskPods(api, api.clock, SPEC, dict, ["one-0"])
+    mounts._await({"one-0": "disk"})
+    assert (mounts.running, mounts.failures) == ({"one-0": "disk-0"}, {})
+
+    api, pod = troubled("one-0", "FailedAttachVolume")
+    api.clock.after(400, lambda: pod.update(status=running))
+    assert PodWait(api, api.clock, "cache", no_progress).until_running(["one-0"])["one-0"].running
+
+
+def test_a_stopped_primary_leads_without_a_copy_that_was_not_read_in_time_only_with_consent(monkeypatch):
+    monkeypatch.setattr(recovery, "_newer_backups", lambda *_: ())
+    disks = {"one-0": Disk(position=Position(offset=9)), "one-1": Disk(unknown="FailedScheduling", late=True)}
+    primary, replica = (
+        member_at(Seat(name, ""), Silence(Seat(name, ""), "refused", ""), disk) for name, disk in disks.items()
+    )
+    shards = [recover(ShardSurvey("slots 0-5460", primary, (replica,)))]
+    session = SimpleNamespace(found=(), request=SimpleNamespace(primary="", allow=()))
+    with pytest.raises(PlanError, match=r"discards-writes: .*one-1 .*FailedScheduling"):
+        recovery.require_decision(session, shards)
+    session.request.allow = ("discards-writes",)
+    recovery.require_decision(session, shards)
 
 
 @pytest.mark.parametrize(("deleted", "silent", "seconds"), [(True, True, 20), (True, False, 0), (False, True, 0)])

@@ -19,8 +19,9 @@ from shardwright.model.disk import Disk
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.platforms.kubernetes.control.api import Object
+from shardwright.platforms.kubernetes.control.api import Object, if_allowed
 from shardwright.platforms.kubernetes.control.disk_pods import DiskPods, end_disk_pods
+from shardwright.platforms.kubernetes.control.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
@@ -34,6 +35,7 @@ from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb
 from shardwright.server.disk_facts import parse_disk
 from shardwright.server.replies import printable
+from shardwright.spec.kubernetes import node_label
 from shardwright.waiting import Wait
 
 CONNECT_SECONDS = 10.0
@@ -48,12 +50,17 @@ PHASE = "read the volumes"
 
 @dataclass
 class Volumes:
-    """The volumes of the servers, for one look or one change."""
+    """The volumes of the servers, for one look or one change.
+
+    `late` are the servers whose volumes this run has waited for in vain. `changing` are the StatefulSets that it changes.
+    """
 
     platform: KubernetesPlatform
     session: Session
     _pods: Mapping[str, PodState] = field(default_factory=dict)
     _templates: dict[str, Mapping[str, Any]] = field(default_factory=dict)
+    late: set[str] = field(default_factory=set)
+    changing: Collection[str] = ()
 
     def read(self, stopped: Collection[Seat]) -> dict[Seat, Disk]:
         """See `Site.disks`."""
@@ -129,10 +136,28 @@ class Volumes:
         if not self._changes:
             unseen = Disk(unknown="its pod does not run, and only a deploy or a start mounts its volume", pending=True)
             return disks | dict.fromkeys(others, unseen)
-        with reporting(self.session.progress, PHASE, count(len(others), "pod")), self._mounted(others) as mounts:
+        with (
+            reporting(self.session.progress, PHASE, count(len(others), "pod")),
+            self._mounted(others, only_reads=True) as mounts,
+        ):
             disks |= self._survey(mounts.running, stopped)
-        failures = mounts.failures.items()
-        return disks | {name: Disk(unknown=f"no pod could mount its volume: {why}") for name, why in failures}
+        self.late |= mounts.late
+        for name, why in mounts.failures.items():
+            disks[name] = Disk(unknown=f"no pod could mount its volume: {why}", late=name in self.late)
+        return disks
+
+    def _worth_waiting(self, names: Collection[str]) -> list[str]:
+        """Those whose copy may decide who leads. A wait for any other would only hold up the deploy that repairs it."""
+        api, spec = self.platform.api, self.platform.spec
+        if not spec.replicas or not any(self.platform.key_records()):  # no second copy, or never deployed to the end
+            return []
+        if listed := pods_of(spec).nodes:
+            labels, label = if_allowed(lambda: node_labels(api)) or {}, node_label(api.namespace, spec.name)
+            if any(label not in labels.get(node.name, {}) for node in listed):  # this run has yet to prepare it
+                return []
+        served = {_set_of(name) for name, pod in self._pods.items() if pod.ready and not pod.leaving}
+        # The old template may be the very reason why no pod starts.
+        return [name for name in names if _set_of(name) not in {*served, *self.changing} and name not in self.late]
 
     def _await_deleted(self, names: Collection[str]) -> None:
         """Let those of these pods end that are being deleted. Until then, their servers hand over and save."""
@@ -149,7 +174,7 @@ class Volumes:
         wait.still_missing(left, "{} has not ended yet".format)
 
     def _without_looking(self, names: Collection[str]) -> Iterator[tuple[str, Disk]]:
-        """The disks of members on lost nodes, and of those without a volume."""
+        """The disks of members on lost or drained nodes, and of those without a volume."""
         platform = self.platform
         claims = read_claims(platform.api, platform.spec)
         members = lost_members(platform.api, platform.spec, self._pods, claims, platform.allowed)
@@ -202,9 +227,12 @@ class Volumes:
             return [f"unknown its pod can't be asked: {error}"]
 
     @contextmanager
-    def _mounted(self, names: Collection[str]) -> Iterator[DiskPods]:
+    def _mounted(self, names: Collection[str], *, only_reads: bool = False) -> Iterator[DiskPods]:
         platform = self.platform
-        mounts = DiskPods(platform.api, platform.clock, platform.spec, self._template)
+        needed = self._worth_waiting(names) if only_reads else names
+        mounts = DiskPods(
+            platform.api, platform.clock, platform.spec, self._template, needed, only_reads, self.session.progress
+        )
         try:
             mounts.mount({name: self._pods[name].node if name in self._pods else "" for name in names})
             yield mounts

@@ -1,7 +1,8 @@
-"""`PodHealing`: makes the members of lost nodes again on other nodes.
+"""`PodHealing`: makes the members of lost and drained nodes again on other nodes.
 
 On a fenced node, a member keeps its volume if another node can mount it. A node that is only overdue may still write to
-its volumes, so its members always get new ones, and only if the servers have replaced its primaries by a vote.
+its volumes, so its members always get new ones, and only if the servers have replaced its primaries by a vote. A drained
+node can still give its data back, so no consent overrides a doubt about that.
 """
 
 from __future__ import annotations
@@ -10,16 +11,17 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
+from shardwright.app.executor import execute
+from shardwright.app.job import Job, PlatformStep
 from shardwright.app.kubernetes.respread import Respread
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import PlaceForecast
-from shardwright.model.plan import Hazard
-from shardwright.model.progress import reporting
-from shardwright.model.wording import count
-from shardwright.modes.replication.lost_copies import Verdict, judge_loss
+from shardwright.model.plan import Hazard, Phase, Plan
+from shardwright.model.progress import PhaseProgress
+from shardwright.modes.replication.lost_copies import Verdict, judge_loss, judge_retirement
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.platforms.kubernetes.control.api import Object
 from shardwright.platforms.kubernetes.control.displaced import mark_displaced
@@ -28,24 +30,33 @@ from shardwright.platforms.kubernetes.control.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.link_note import link_age
 from shardwright.platforms.kubernetes.control.lost_nodes import LostMember, fence, missing_fence, release_text
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import free_nodes
 
 
-@dataclass(slots=True)
-class _Decision:
-    """What happens to the lost members.
+@dataclass(frozen=True, slots=True)
+class GiveUpVolume(PlatformStep):
+    """Delete the claim and the pod of a member. `keeper` has its data."""
 
-    Attributes:
-        replaced: those that get a new volume, each with the member that has its data.
-        released: those of fenced nodes that keep their volume.
-        obstacles: why a volume stays although no node can mount it, by member.
-        refusal: the question for the user. The other members are healed first.
-    """
+    member: LostMember
+    keeper: str
 
-    replaced: list[tuple[LostMember, str]] = field(default_factory=list)
-    released: list[LostMember] = field(default_factory=list)
-    obstacles: dict[str, str] = field(default_factory=dict)
-    refusal: PlanError | None = None
+    def __str__(self) -> str:
+        return f"give up the volume of {self.member.name}: {self.keeper} has its data"
+
+
+@dataclass(frozen=True, slots=True)
+class ReleasePod(PlatformStep):
+    """Delete the pod of a member by force. It keeps its claim."""
+
+    member: LostMember
+
+    def __str__(self) -> str:
+        return release_text(self.member)
+
+
+HealingStep = GiveUpVolume | ReleasePod
 
 
 @dataclass
@@ -64,71 +75,127 @@ class PodHealing:
     def forecast(self, recoveries: Sequence[Recovery]) -> PlaceForecast:
         """See `Healing.forecast`."""
         if not self.has_lost_members:
-            return PlaceForecast("members", Respread(self.session, self.platform).forecast())
-        decision = self._decide(recoveries)
-        lines = [f"give up the volume of {member.name}: {keeper} has its data" for member, keeper in decision.replaced]
-        lines += [release_text(member) for member in decision.released if member.pod is not None]
-        refusals = (decision.refusal,) if decision.refusal is not None else ()
-        warnings = tuple(f"{name} can't start: {why}" for name, why in decision.obstacles.items())
-        return PlaceForecast("members", tuple(lines), refusals, warnings=warnings)
+            return PlaceForecast("members", tuple(map(str, Respread(self.session, self.platform).plan().steps)))
+        job = Replacement(self.platform, self.rollout, recoveries)
+        lines = tuple(map(str, job.plan().steps))
+        refusals = (job.refusal,) if job.refusal is not None else ()
+        warnings = tuple(f"{name} can't start: {why}" for name, (_, why) in job.obstacles.items())
+        return PlaceForecast("members", lines, refusals, warnings=warnings)
 
     def replace_lost_members(self, recoveries: Sequence[Recovery], promote: Callable[[], object]) -> None:
         """See `Healing.replace_lost_members`."""
-        platform, decision = self.platform, self._decide(recoveries)
-        promote()
-        platform.stranded = decision.obstacles
-        with reporting(self.session.progress, "leave lost nodes", count(len(self.rollout.lost), "member")):
-            for member, keeper in decision.replaced:
-                self.session.require_lock()
-                if member.claim is None:  # the new pod shares nothing with this one
-                    decision.released.append(replace(member, fenced=True))
-                    continue
-                api, clock, spec = platform.api, platform.clock, platform.spec
-                platform.note_change(give_up_volume(api, clock, spec, member.claim, keeper=keeper, fenced=True))
-                mark_displaced(api, [member])
-            self.session.require_lock()
-            mark_displaced(platform.api, decision.released)
-            for change in fence(platform.api, decision.released):
-                platform.note_change(change)
-        if decision.refusal is not None:
-            raise decision.refusal
+        execute(self.session, Replacement(self.platform, self.rollout, recoveries, promote))
 
-    def move_back(self) -> bool:
-        """See `Healing.move_back`."""
-        return Respread(self.session, self.platform).move_one()
+    def restore_spread(self, converge: Callable[[], object]) -> None:
+        """See `Healing.restore_spread`."""
+        execute(self.session, Respread(self.session, self.platform, converge))
 
-    def _decide(self, recoveries: Sequence[Recovery]) -> _Decision:
-        decision, doubts = _Decision(), []
+
+@dataclass
+class Replacement(Job[HealingStep]):
+    """The job that replaces lost members.
+
+    Attributes:
+        platform: the pods.
+        rollout: the last inspection.
+        recoveries: the survey of the copies.
+        promote: lets replicas take over from lost primaries. These steps are in the plan of the recovery.
+        obstacles: after `plan`, the members whose volume stays although no node can mount it; see `PodWait`.
+        refusal: after `plan`, the question for the user. It is no hazard of the plan: the others are healed first.
+    """
+
+    platform: KubernetesPlatform
+    rollout: Rollout
+    recoveries: Sequence[Recovery]
+    promote: Callable[[], object] = tuple
+    obstacles: dict[str, tuple[str, str]] = field(default_factory=dict)
+    refusal: PlanError | None = None
+    subject = "the replacement"
+
+    def plan(self) -> Plan[HealingStep]:
+        """After the promotions, a phase for each member."""
+        steps = (*self._for_fenced(), *self._for_overdue(), *self._for_drained())
+        return Plan((Phase("promote", ()), *(Phase(f"leave node {step.member.node.name}", (step,)) for step in steps)))
+
+    def carry_out(self, phase: Phase[HealingStep], progress: PhaseProgress) -> None:  # noqa: ARG002 - as in `Job`
+        """See `Job.carry_out`."""
+        match phase.steps:
+            case ():
+                self.promote()
+            case (GiveUpVolume(member, keeper),) if member.claim is not None:
+                self._give_up(member, member.claim, keeper)
+            case (step,):  # without a claim, the new pod shares nothing with this one
+                mark_displaced(self.platform.api, [step.member])
+                for change in fence(self.platform.api, [replace(step.member, fenced=True)]):
+                    self.platform.note_change(change)
+
+    def finish(self) -> None:
+        """Let the wait for the pods say why volumes have stayed, and ask the user."""
+        self.platform.stranded = self.obstacles
+        if self.refusal is not None:
+            raise self.refusal
+
+    def _give_up(self, member: LostMember, claim: Object, keeper: str) -> None:
+        platform, drained = self.platform, member.node.drained
+        api, spec = platform.api, platform.spec
+        pod = read_pods(api, spec.name).get(member.name)
+        if drained and pod is not None and pod.node:  # the node was uncordoned just now
+            return
+        platform.note_change(give_up_volume(api, platform.clock, spec, claim, keeper=keeper, fenced=not drained))
+        if not drained:
+            mark_displaced(api, [member])
+
+    def _for_fenced(self) -> list[HealingStep]:
+        steps: list[HealingStep] = []
+        doubts = []
         for member in (member for member in self.rollout.lost if member.fenced):
-            verdict = self._judge(member, recoveries) if member.stranded else Verdict()
+            verdict = self._judge(member) if member.stranded else Verdict()
             if verdict.doubt and HazardKind.DISCARDS_WRITES not in self.platform.allowed:
                 text = f"the volume of {member.name} may have writes that {verdict.keeper} lacks: {verdict.doubt}"
                 doubts.append(Hazard(HazardKind.DISCARDS_WRITES, member.name, text))
             elif verdict.keeper:
-                decision.replaced.append((member, verdict.keeper))
+                steps.append(GiveUpVolume(member, verdict.keeper))
                 continue
             if verdict.obstacle:
-                node = member.node
-                decision.obstacles[member.name] = (
-                    f"its volume is on node {node.name}, which {node.state}. It is kept, because {verdict.obstacle}"
-                )
-            decision.released.append(member)
-        question = self._decide_overdue(recoveries, decision)
-        decision.refusal = question or missing_consent(doubts, (), "to give up the volumes of a lost node")
-        return decision
+                self._keep(member, "VolumeOnLostNode", verdict.obstacle)
+            if member.pod is not None:
+                steps.append(ReleasePod(member))
+        self.refusal = missing_consent(doubts, (), "to give up the volumes of a lost node")
+        return steps
 
-    def _decide_overdue(self, recoveries: Sequence[Recovery], decision: _Decision) -> PlanError | None:
+    def _for_overdue(self) -> list[HealingStep]:
         """Replace all members of a node, or none: no deploy could let the new ones join while another is left."""
-        overdue = [(member, self._judge(member, recoveries)) for member in self.rollout.lost if not member.fenced]
+        overdue = [(member, self._judge(member)) for member in self.rollout.lost if member.may_run]
         obstacles = {}
         for member, verdict in overdue:
             no_vote = "" if verdict.serves else "no vote has replaced it as the primary"
             if why := verdict.obstacle or no_vote or verdict.doubt:
                 obstacles[member.node.name] = f"{member.name} stays, because {why}"
-        decision.replaced += [(one, verdict.keeper) for one, verdict in overdue if one.node.name not in obstacles]
-        return missing_fence([member for member, _ in overdue if member.node.name in obstacles], obstacles)
+        staying = [member for member, _ in overdue if member.node.name in obstacles]
+        self.refusal = missing_fence(staying, obstacles) or self.refusal
+        return [GiveUpVolume(one, verdict.keeper) for one, verdict in overdue if one.node.name not in obstacles]
 
-    def _judge(self, member: LostMember, recoveries: Sequence[Recovery]) -> Verdict:
+    def _for_drained(self) -> list[HealingStep]:
+        steps: list[HealingStep] = []
+        seconds = pods_of(self.platform.spec).retire_after
+        for member in (member for member in self.rollout.lost if member.node.drained):
+            if member.overdue:
+                verdict = self._judge(member)
+            elif seconds:
+                verdict = Verdict(obstacle=f"its pod has not yet waited for the {seconds} s of kubernetes.retireAfter")
+            else:
+                verdict = Verdict(obstacle="kubernetes.retireAfter is not set")
+            if verdict.obstacle:
+                self._keep(member, "VolumeOnDrainedNode", verdict.obstacle)
+            else:
+                steps.append(GiveUpVolume(member, verdict.keeper))
+        return steps
+
+    def _keep(self, member: LostMember, reason: str, why: str) -> None:
+        text = f"its volume is on node {member.node.name}, which {member.node.state}. It is kept, because {why}"
+        self.obstacles[member.name] = reason, text
+
+    def _judge(self, member: LostMember) -> Verdict:
         platform, stateful_set = self.platform, member.name.rpartition("-")[0]
         needs_volume = member.pod is None or not member.pod.empty_dir
         if needs_volume and (member.claim is None or not gets_new_volume(platform.spec)):
@@ -139,7 +206,8 @@ class PodHealing:
             for name, pod in self.rollout.pods.items()
             if name.rpartition("-")[0] == stateful_set and name not in lost
         }
-        verdict = judge_loss(member.name, others, recoveries, partial(link_age, platform.api))
+        judge = judge_retirement if member.node.drained else judge_loss
+        verdict = judge(member.name, others, self.recoveries, partial(link_age, platform.api), member.volume_age)
         pod = platform.pod_template(stateful_set)["spec"]
         if verdict.keeper and not free_nodes(self._nodes, pod, platform.spec.spread, others.values()):
             return Verdict(obstacle="no other node can take its pod")

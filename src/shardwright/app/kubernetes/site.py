@@ -31,7 +31,6 @@ from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
 from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.displaced import displaced
 from shardwright.platforms.kubernetes.control.kubeconfig import login
 from shardwright.platforms.kubernetes.control.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.password_record import with_rotations
@@ -110,6 +109,7 @@ class PodSite:
     """See `Site`. `image` is that of the bundled engine; None if `cluster.yml` names another.
 
     `_unchanged` says that `_rollout` still describes the pods. `_has_data` has the result of the last look at the disks.
+    `_late` is that of `Volumes`.
     """
 
     session: Session
@@ -120,6 +120,7 @@ class PodSite:
     _rollout: Rollout | None = None
     _unchanged: bool = False
     _has_data: dict[str, bool] = field(default_factory=dict)
+    _late: set[str] = field(default_factory=set)
 
     def look(self) -> None:
         """Does nothing: the platform asks the API server whenever it needs to."""
@@ -221,7 +222,9 @@ class PodSite:
         """See `Site.disks`."""
         from shardwright.app.kubernetes.disks import Volumes  # most runs don't need its imports
 
-        disks = Volumes(self.platform, self.session).read(stopped)
+        changes = self._rollout.changes if self._rollout is not None else ()
+        changing = [one.manifest.name for one in changes if one.manifest.kind == "StatefulSet" and one.fields]
+        disks = Volumes(self.platform, self.session, late=self._late, changing=changing).read(stopped)
         self._has_data.clear()
         self._has_data |= {seat.name: disk.position is not None for seat, disk in disks.items() if not disk.unknown}
         return disks
@@ -318,9 +321,9 @@ class PodSite:
     def healing(self) -> Healing | None:
         """See `Site.healing`."""
         rollout = self._rollout
-        if rollout is None or not (rollout.lost or displaced(rollout.claims)):
+        if rollout is None:
             return None
-        from shardwright.app.kubernetes.healing import PodHealing  # most runs don't need its imports
+        from shardwright.app.kubernetes.healing import PodHealing  # only deploys need its imports
 
         return PodHealing(self.session, self.platform, rollout)
 

@@ -20,6 +20,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.app.reconcile.backups.backup_watch import BackupWatch
 from shardwright.app.reconcile.backups.hooks import restore_first, with_unused_values
 from shardwright.app.reconcile.consents import Consents, read_bound_consents, token_of
+from shardwright.app.reconcile.empty_start import volume_names
 from shardwright.app.reconcile.ending import Ending, ending_by, ending_of
 from shardwright.app.reconcile.endpoints import Vitals, serving
 from shardwright.app.reconcile.inputs import Inputs, identity_of
@@ -42,6 +43,7 @@ from shardwright.platforms.kubernetes.control.reconciler_status import (
 )
 from shardwright.platforms.kubernetes.control.renamed_release import note_release, refuse_renamed
 from shardwright.platforms.kubernetes.control.stored_ca import store_new_ca
+from shardwright.platforms.kubernetes.control.volumes import read_claims
 from shardwright.ports import Clock
 
 READ_EVERY = 5.0
@@ -130,13 +132,17 @@ class Reconciler:
     def _resume(self) -> None:
         """A drain may just have evicted this reconciler. So if it has no new work, it waits for quiet pods, too.
 
-        A rollback is new work, although its spec was proved: a deploy of another one has begun since.
+        A rollback is new work, although its spec was proved: a deploy of another one has begun since. So is a restored
+        namespace, whose servers can't find each other without a deploy.
         """
         if self._status.spec != self._status.proved:
             return
         with suppress(ShardwrightError):  # the first deploy reports it
             if self._status.proved == self.inputs.spec_version() and not self._consents(self._status.proved).bound:
-                self._observer.environment = self.inputs.load()
+                self._observer.environment = environment = self.inputs.load()
+                volumes = self._status.volumes
+                if volumes and volumes.isdisjoint(volume_names(read_claims(self.api, environment.spec))):
+                    return
                 self._schedule.inputs = self._status.proved, self.inputs.secrets_as_loaded()
                 self._schedule.ended = self.clock.now()
                 self._reporter.running("the reconciler has started, and waits until the pods are quiet")
@@ -198,6 +204,8 @@ class Reconciler:
         members = self._observer.members
         if members is None and self._current == self._schedule.inputs:  # not listed yet; or it may not list them
             members = Members(since=self._schedule.ended + READ_EVERY)
+        if self._nodes.has_new_room():
+            self._schedule.has_room = True
         node_news = self._nodes.has_news()
         return self._schedule.reason(self.clock.now(), self._current, members or Members(), node_news=node_news)
 
@@ -211,7 +219,7 @@ class Reconciler:
         if reason is Reason.INPUTS:
             self.vitals.ready = self.vitals.ready and version == status.proved
         at_once = reason in (Reason.INPUTS, Reason.NODES)
-        if at_once or (reason is Reason.PODS and not self._schedule.failures):
+        if at_once or (reason in (Reason.PODS, Reason.ROOM) and not self._schedule.failures):
             self._reporter.running(f"a deploy runs, because {reason}", spec=version)
         consents = Consents()
         try:

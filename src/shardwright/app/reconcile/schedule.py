@@ -78,7 +78,8 @@ class Reason(StrEnum):
 
     INPUTS = "cluster.yml, a consent or a Secret is new"
     PODS = "the pods have changed"
-    NODES = "a node with members is lost or fenced"
+    NODES = "a node with members is lost, fenced or drained"
+    ROOM = "a node may have room to spread the pods again"
     RETRY = "the last deploy did not prove the cluster"
     SECOND_LOOK = "a server that was removed could have come back by now"
     TIMER = "the interval has passed"
@@ -96,6 +97,7 @@ class Schedule:
         failures: how many deploys in a row have failed.
         not_before: no deploy starts before this time.
         second_look: when a deploy has to confirm an earlier one; infinite if none has to.
+        has_room: whether a node has opened since the last proof, while the pods are less spread than they were.
     """
 
     interval: float
@@ -105,6 +107,7 @@ class Schedule:
     failures: int = 0
     not_before: float = 0.0
     second_look: float = math.inf
+    has_room: bool = False
 
     def reason(self, now: float, inputs: Hashable, members: Members, *, node_news: bool = False) -> Reason | None:
         """Why a deploy has to start now; None if none has to. After `node_news`, waiting brings no pod back."""
@@ -123,6 +126,8 @@ class Schedule:
         seen_since = self.pods is None or now - self.ended >= CATCHING_UP
         if members.pods != self.pods and promising and seen_since:
             return Reason.PODS
+        if self.has_room and not self.failures:
+            return Reason.ROOM
         if now < due:
             return Reason.SECOND_LOOK if now >= self.second_look and not self.failures else None
         return Reason.RETRY if self.failures else Reason.TIMER
@@ -138,6 +143,7 @@ class Schedule:
     def proved(self, now: float, inputs: Hashable, pods: frozenset[Member]) -> None:
         """Note a proof of these pods."""
         self.inputs, self.pods, self.ended, self.failures = inputs, pods, now, 0
+        self.has_room = False
 
     def look_again(self, at: float) -> None:
         """Note that a deploy has to start at this time, whatever runs before it."""

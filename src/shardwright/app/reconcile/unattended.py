@@ -9,14 +9,13 @@ from shardwright.app.deploy import Deploy
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
+from shardwright.app.reconcile.empty_start import refuse_empty_start, volume_names
 from shardwright.app.reconcile.repairs import Repairs
 from shardwright.app.reconcile.schedule import PRIMARY, REPLICA, Member
 from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.session import Session
-from shardwright.model.consent import ConsentError, missing_consent
-from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import Hazard
+from shardwright.model.consent import ConsentError
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
@@ -25,7 +24,6 @@ from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.volumes import read_claims
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
-from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.spec.model import ClusterSpec
 
 
@@ -79,7 +77,7 @@ def deploy_unattended(
         assert outcome.report is not None
         changes = (*(text for _, text in platform.changes()), *session.steps.words)
         api, spec, report = platform.api, environment.spec, outcome.report
-        return Deployed(report, changes, _volumes(api, spec), _proved_pods(api, spec, report))
+        return Deployed(report, changes, volume_names(read_claims(api, spec)), _proved_pods(api, spec, report))
 
 
 @dataclass(kw_only=True)
@@ -93,7 +91,7 @@ class _UnattendedDeploy(Deploy):
     repairs: Repairs
 
     def inspect(self) -> None:
-        _refuse_empty_start(self.api, self.volumes, self.session)
+        refuse_empty_start(self.api, self.volumes, self.session)
         try:
             super().inspect()
         except ConsentError:  # nobody may answer for days
@@ -118,26 +116,6 @@ def _proved_pods(api: Api, spec: ClusterSpec, report: Report) -> frozenset[Membe
     roles |= {shard.primary.node: PRIMARY for shard in report.shards if shard.primary is not None}
     pods = (pod for pod in read_pods(api, spec.name).values() if pod.name in roles)
     return frozenset(Member(pod.name, pod.shard, pod.uid, True, True, roles[pod.name]) for pod in pods)
-
-
-def _volumes(api: Api, spec: ClusterSpec) -> frozenset[str]:
-    return frozenset(filter(None, (claim["spec"].get("volumeName") for claim in read_claims(api, spec).values())))
-
-
-def _refuse_empty_start(api: Api, before: Collection[str], session: Session) -> None:
-    """If all volumes are gone, a deploy would form an empty cluster and prove it. Static volumes keep their data."""
-    spec = session.environment.spec
-    static = pods_of(spec).export is not None or bool(pods_of(spec).local)
-    if static or not before or _volumes(api, spec).intersection(before):
-        return
-    text = (
-        f"none of the {len(before)} volumes of the last proof has a claim any more, such as {min(before)}. "
-        "The cluster would start without its data. To keep it, bind the old volumes again, or restore a backup"
-    )
-    if refusal := missing_consent(
-        (Hazard(HazardKind.STARTS_EMPTY, spec.name, text),), session.request.allow, "the deploy"
-    ):
-        raise refusal
 
 
 def _give_way(api: Api, quiet_pods: Collection[str], session: Session) -> None:

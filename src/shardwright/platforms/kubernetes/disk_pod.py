@@ -76,6 +76,9 @@ def disk_set(
     if node:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
         affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+        # The server's pod may have been there before a cordon.
+        cordon = {"key": "node.kubernetes.io/unschedulable", "operator": "Exists", "effect": "NoSchedule"}
+        pod["tolerations"] = [*pod.get("tolerations", ()), cordon]
     pod |= {
         "affinity": affinity,
         "containers": [_container(server_container(template), resources)],

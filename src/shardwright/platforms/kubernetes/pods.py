@@ -19,6 +19,8 @@ HOPELESS = {
     "good, take the data over: --data allow=adopts-volume",
     "VolumeOnLostNode": "bring that node back, or add a node if none has room. For a shard without another copy, see "
     '"A node dies" in: shardwright explain kubernetes',
+    "VolumeOnDrainedNode": "uncordon that node; or, to replace it, set kubernetes.retireAfter, and add a node if none has "
+    'room. See "Drain or replace nodes" in: shardwright explain kubernetes',
     "ServiceMissing": f"shardwright deploy {ENVIRONMENT}  creates its Service",
     "ErrImageNeverPull": "load the image onto that node",
     "InvalidImageName": "correct kubernetes.image",
@@ -47,8 +49,9 @@ _KEPT_APART = (
     "number of replicas first, and raise the number afterwards; else add nodes"
 )
 _VOLUME_ELSEWHERE = (
-    "its volume is tied to a node that can't take it:  kubectl get nodes. If that node is dead, give it the taint "
-    "node.kubernetes.io/out-of-service: a deploy with the ClusterRole (clusterRole: true in Helm) then replaces the volume"
+    "its volume is tied to a node that can't take it:  kubectl get nodes. If that node is cordoned, uncordon it. To replace "
+    "it, set kubernetes.retireAfter; if it is dead, give it the taint node.kubernetes.io/out-of-service. A deploy with the "
+    "ClusterRole (clusterRole: true in Helm) then replaces the volume"
 )
 _VOLUME_AFFINITY = re.compile("volume node affinity|PersistentVolume's node affinity")
 _OWN_DEMANDS = re.compile("Insufficient|Too many pods|Pod's node affinity|anti-affinity")

@@ -8,24 +8,33 @@ from dataclasses import dataclass, field
 from typing import Any
 from uuid import uuid4
 
+from shardwright.model.progress import Progress, no_progress
+from shardwright.platforms.kubernetes.control import watch_pods
 from shardwright.platforms.kubernetes.control.api import Api, Object, Status, if_allowed
 from shardwright.platforms.kubernetes.disk_pod import DISK, disk_set
 from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.pods import last_warnings, pod_state
+from shardwright.platforms.kubernetes.pods import HOPELESS, last_warnings, pod_state
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
 from shardwright.waiting import Wait
 
 LIMIT = 90.0
 """Seconds for a pod to get its volume and its image."""
+TEMPORARY = {
+    "FailedScheduling": watch_pods.LIMIT,
+    "FailedAttachVolume": watch_pods.ATTACH_LIMIT,
+    "ErrImagePull": LIMIT,
+    "ImagePullBackOff": LIMIT,
+}
+"""Problems that may end by themselves, and the seconds for which a `needed` pod may have each."""
 CREATE_LIMIT = 15.0
 """Seconds for Kubernetes to create a pod."""
 GRACE = 3.0
-"""After this many seconds, a pod that reports a problem is given up."""
+"""After this many seconds, a pod that reports any other problem is given up."""
 GONE_LIMIT = 30.0
 """Seconds for the pods to end. Until then, they count against the quota, and keep the volumes on their nodes."""
 _REFUSED = "FailedCreate"
-_FAILURES = (_REFUSED, "FailedMount")
+_FAILURES = (_REFUSED, "FailedMount", "FailedAttachVolume")
 
 
 @dataclass(slots=True)
@@ -37,16 +46,24 @@ class DiskPods:
         clock: tells the time and waits.
         spec: the `cluster.yml`.
         template: gives the template of a server's pod, by the name of that pod.
+        needed: the servers for whose volumes it waits out `TEMPORARY` problems.
+        only_reads: whether a server's own pod will do, if that starts first.
+        progress: is told why a pod does not start.
         running: the name of the pod that has the volume, by the name of the server's pod.
         failures: why there is no such pod, by the same name.
+        late: the `needed` servers among them whose problem has not ended in time.
     """
 
     api: Api
     clock: Clock
     spec: ClusterSpec
     template: Callable[[str], Mapping[str, Any]]
+    needed: Collection[str] = ()
+    only_reads: bool = False
+    progress: Progress = no_progress
     running: dict[str, str] = field(default_factory=dict)
     failures: dict[str, str] = field(default_factory=dict)
+    late: set[str] = field(default_factory=set)
     _refused: set[str] = field(default_factory=set, init=False)
     """The servers whose last pod the namespace has refused to create."""
 
@@ -98,21 +115,35 @@ class DiskPods:
         """Wait until the pod of each StatefulSet runs or has failed. `sets` has their names, by server."""
         if not sets:
             return
-        wait = Wait(self.clock, LIMIT)
+        wait = Wait(self.clock, max(TEMPORARY.values()), progress=self.progress, phase="pods")
+        limits: dict[str, float] = {}
         for waited in wait:
             pods = {pod.name: pod for pod in map(pod_state, self.api.objects("Pod", f"{DISK}={self.spec.name}"))}
             events = (
                 if_allowed(lambda: self.api.objects("Event", fieldSelector="type=Warning")) if waited > GRACE else ()
             )
             warnings = last_warnings(events or ())
+            servers = watch_pods.read_pods(self.api, self.spec.name) if limits and self.only_reads else {}
             for name, own in list(sets.items()):
                 pod = pods.get(f"{own}-0")
                 reason, words = warnings.get(pod.name if pod else own, ("", ""))
+                has_problem = reason in _FAILURES
+                if pod is not None and pod.reason and waited > GRACE:
+                    reason, words, has_problem = pod.reason, pod.words, True
+                if name in self.needed and reason in TEMPORARY:
+                    limits[name] = max(limits.get(name, 0.0), TEMPORARY[reason])
                 if pod is not None and pod.running:
                     self.running[name] = pod.name
-                elif pod is not None and pod.reason and waited > GRACE:
-                    self.failures[name] = f"{pod.reason}: {pod.words}"
-                elif reason in _FAILURES:
+                elif name in servers and servers[name].answers:
+                    self.running[name] = name
+                # While a volume is not attached, the kubelet also reports that it can't mount it.
+                elif name in limits and reason not in HOPELESS:
+                    if waited < limits[name]:
+                        wait.tell(f"the pod that reads the volume of {name}: {reason or 'starting'} {words[:120]}")
+                        continue
+                    self.failures[name] = f"{reason or 'starting'} after {waited:.0f} s: {words}"
+                    self.late.add(name)
+                elif has_problem:
                     self.failures[name] = f"{reason}: {words}"
                     if reason == _REFUSED:
                         self._refused.add(name)

@@ -28,8 +28,14 @@ def read_key_record(api: Api, cluster: str) -> str | None:
     Raises:
         ShardwrightError: the API server rejects the request.
     """
+    found = read_record_object(api, cluster)
+    return str((found.get("data") or {}).get(_FIELD, "")) if found is not None else None
+
+
+def read_record_object(api: Api, cluster: str) -> Object | None:
+    """Like `read_key_record`, for the whole ConfigMap."""
     found = api.get("ConfigMap", record_name(cluster))
-    return str((found.get("data") or {}).get(_FIELD, "")) if found and _is_ours(found, cluster) else None
+    return found if found and _is_ours(found, cluster) else None
 
 
 def write_key_record(api: Api, cluster: str, text: str) -> None:

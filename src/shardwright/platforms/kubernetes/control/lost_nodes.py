@@ -3,10 +3,13 @@
 A node that is silent or deleted may only be cut off, and still run its servers. It is *fenced* once somebody says that it
 is off: with the taint ``out-of-service``, or with the consent ``fences-node``. Without the right to list nodes, no member
 counts as lost.
+
+A member that waits for its local volume on a cordoned node is lost, too. That node is *drained*, and needs no fence.
 """
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,8 +22,9 @@ from shardwright.model.plan import Hazard
 from shardwright.platforms.kubernetes.control.api import Api, Object, if_allowed
 from shardwright.platforms.kubernetes.control.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.unreached_data import pods_with_data
+from shardwright.platforms.kubernetes.control.volumes import has_new_volume
 from shardwright.platforms.kubernetes.manifests import pods_of
-from shardwright.platforms.kubernetes.node_fit import can_mount, name_of, only_node, readiness, taints
+from shardwright.platforms.kubernetes.node_fit import can_mount, is_cordoned, name_of, only_node, readiness, taints
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.spec.model import ClusterSpec
 
@@ -29,7 +33,7 @@ OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 @dataclass(frozen=True, slots=True)
 class LostNode:
-    """A node that runs no pods, as far as Kubernetes knows.
+    """A node that runs no pods, as far as Kubernetes knows; or takes no new ones.
 
     Attributes:
         name: its name.
@@ -37,6 +41,7 @@ class LostNode:
         since: when that began, as in RFC 3339; empty if unknown.
         out_of_service: whether it has that taint.
         deleted: whether Kubernetes has no such node any more.
+        drained: whether it works, but is cordoned.
     """
 
     name: str
@@ -44,6 +49,7 @@ class LostNode:
     since: str = ""
     out_of_service: bool = False
     deleted: bool = False
+    drained: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +63,8 @@ class LostMember:
         claim: its claim, if that has a volume.
         stranded: whether no other node can mount that volume.
         fenced: whether the node is known to be off.
-        overdue: whether it has been lost for as long as `kubernetes.healAfter` says.
+        overdue: whether it has been lost for as long as `kubernetes.healAfter` or `retireAfter` says.
+        retiring: whether `retireAfter` applies to it, now or later.
     """
 
     name: str
@@ -67,6 +74,20 @@ class LostMember:
     stranded: bool
     fenced: bool
     overdue: bool
+    retiring: bool = False
+
+    @property
+    def may_run(self) -> bool:
+        """Whether its server may still run, cut off from Kubernetes."""
+        return not self.fenced and not self.node.drained
+
+    @property
+    def volume_age(self) -> float:
+        """Seconds since its volume was made, if it was made empty; else infinite."""
+        claim = self.claim
+        if claim is None or not has_new_volume(claim) or claim["spec"].keys() & {"dataSource", "dataSourceRef"}:
+            return math.inf
+        return _seconds_since(claim["metadata"]["creationTimestamp"])
 
 
 def lost_members(
@@ -83,6 +104,7 @@ def lost_members(
         return []
     lost, members = _lost_among(nodes), []
     working = [node for node in nodes if name_of(node) not in lost]
+    cordoned = {name_of(node) for node in nodes if is_cordoned(node)}
     for name in names:
         pod, claim = pods.get(name), claims.get(f"data-{name}")
         place, created = (pod.node, pod.created) if pod is not None else ("", "")
@@ -95,11 +117,22 @@ def lost_members(
             node = lost.get(place) or LostNode(place, "is deleted", deleted=True)
         elif volume is not None and stranded:
             node = _home_of(volume, nodes, lost, created)
-        if node is not None:
+        elif volume is not None and pod is not None and pod.reason == "FailedScheduling":
+            node = _drained_home(volume, working, created)
+        if node is None:
+            continue
+        # Whoever replaces a node turns it off right after the last eviction, and deletes it.
+        waits_for_disk = not place and volume is not None and bool(only_node(volume))
+        retire_after = pods_of(spec).retire_after
+        retiring = bool(retire_after) and waits_for_disk and (node.deleted or node.name in cordoned)
+        overdue = retiring and _has_lasted(created, retire_after)
+        if node.drained:
+            stranded, fenced = True, False
+        else:
             fenced = node.out_of_service or HazardKind.FENCES_NODE in allowed
-            overdue = _has_lasted(node.since, pods_of(spec).heal_after)
-            bound = claim if claim is not None and claim["spec"].get("volumeName") else None
-            members.append(LostMember(name, node, pod if place else None, bound, stranded, fenced, overdue))
+            overdue = overdue or _has_lasted(node.since, pods_of(spec).heal_after)
+        bound = claim if claim is not None and claim["spec"].get("volumeName") else None
+        members.append(LostMember(name, node, pod if place else None, bound, stranded, fenced, overdue, retiring))
     return members
 
 
@@ -147,7 +180,9 @@ def _fence_hazards(members: Collection[LostMember], obstacles: Mapping[str, str]
             f"node {node.name} {node.state}. If it is only cut off, {names} still runs there and writes to its volume"
         )
         if node.name in obstacles:
-            text += f". kubernetes.healAfter does not apply: {obstacles[node.name]}"
+            text += f". kubernetes.healAfter and retireAfter do not apply: {obstacles[node.name]}"
+        elif all(member.retiring for member in members if member.node.name == node.name):
+            text += ". If you have drained it, just wait until kubernetes.retireAfter has passed"
         if node.deleted:
             text += ". Make sure that the machine is off"
         else:
@@ -178,5 +213,17 @@ def _home_of(
     return LostNode(name, "is deleted", waits_since, deleted=True) if name else None
 
 
+def _drained_home(volume: Object, working: Sequence[Object], waits_since: str) -> LostNode | None:
+    """The cordoned node that has a local volume. One that is tied to a zone only waits for the next node there."""
+    homes = [node for node in working if can_mount(node, volume)]
+    if only_node(volume) and all(map(is_cordoned, homes)):
+        return LostNode(name_of(homes[0]), "is cordoned", waits_since, drained=True)
+    return None
+
+
 def _has_lasted(since: str, seconds: int) -> bool:
-    return bool(since and seconds) and time.time() - datetime.fromisoformat(since).timestamp() >= seconds
+    return bool(since and seconds) and _seconds_since(since) >= seconds
+
+
+def _seconds_since(moment: str) -> float:
+    return time.time() - datetime.fromisoformat(moment).timestamp()

@@ -46,7 +46,7 @@ from shardwright.platforms.kubernetes.control.pod_memory import (
 from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, node_drift, pod_drift
 from shardwright.platforms.kubernetes.control.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.readiness import Readiness, is_ready
-from shardwright.platforms.kubernetes.control.reconciler_status import reconciler_findings
+from shardwright.platforms.kubernetes.control.reconciler_status import has_release, reconciler_findings
 from shardwright.platforms.kubernetes.control.refresh_files import refresh_files, unconfirmed_files
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
 from shardwright.platforms.kubernetes.control.rights import require_rights
@@ -124,7 +124,7 @@ class Rollout:
         names: the pods to wait for.
         surplus: the pods that start only to be emptied. The deploy goes on without those that can't run.
         adopting: the pods that may take over the data of others.
-        lost: the members on nodes that are fenced or overdue.
+        lost: the members on nodes that are fenced, overdue or drained.
     """
 
     pods: Mapping[str, PodState]
@@ -174,7 +174,7 @@ class KubernetesPlatform:
     certificates: Certificates | None = None
     unready: Callable[[], Sequence[PlaceForecast]] = tuple
     progress: Progress = no_progress
-    stranded: Mapping[str, str] = field(default_factory=dict)
+    stranded: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     unattended: bool = False
     lends_lock: bool = False
     while_waiting: Callable[[], object] = tuple
@@ -496,7 +496,8 @@ class KubernetesPlatform:
         refuse_old_engine(self.spec, self.needs, pods.values())
         self._volumes = () if self.unattended else tuple(reconciler_findings(self.api, self.spec.name))
         if not claims and not pods_of(self.spec).empty_dir:
-            self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed)
+            of_chart = has_release(self.api, self.spec.name)
+            self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed, of_chart=of_chart)
         self._volumes += check_class(self.api, self.spec, self.allowed, claims)
         self._remember_lines(pods.values())
         members = self._members(claims)
@@ -514,7 +515,7 @@ class KubernetesPlatform:
         changes = compare(self.api, objects, self.allowed)
         self._refuse_low_memory(pods, made, changes)
         lost = lost_members(self.api, self.spec, pods, claims, self.allowed)
-        if refusal := missing_fence([member for member in lost if not member.fenced and not member.overdue]):
+        if refusal := missing_fence([member for member in lost if member.may_run and not member.overdue]):
             raise refusal
         fenced = [member.pod for member in lost if member.pod is not None]
         placed = [pod for pod in pods.values() if pod.node and not pod.leaving]

@@ -200,7 +200,7 @@ def before_removal(api: Api, cluster: str, *, with_data: bool) -> Iterator[str]:
 
 def note_chart(api: Api, cluster: str, status: ReconcilerStatus) -> None:
     """Note whether the chart has installed the reconciler that starts now. A new release ends the pause of a removal."""
-    of_chart = _has_release(api, cluster)
+    of_chart = has_release(api, cluster)
     account = _chart_account(api, cluster) if of_chart else ""
     is_new = not status.of_chart or status.account not in ("", account)
     if status.removed and account and is_new:
@@ -221,10 +221,11 @@ def _chart_account(api: Api, cluster: str) -> str:
 
 def _will_deploy(api: Api, cluster: str, status: ReconcilerStatus) -> bool:
     """`helm uninstall` takes the reconciler's rights before it can say that it has stopped."""
-    return status.active and (not status.of_chart or _has_release(api, cluster))
+    return status.active and (not status.of_chart or has_release(api, cluster))
 
 
-def _has_release(api: Api, cluster: str) -> bool:
+def has_release(api: Api, cluster: str) -> bool:
+    """Whether the chart is installed for this cluster."""
     return bool(api.objects("ConfigMap", f"shardwright/manages={cluster}"))
 
 

@@ -42,16 +42,21 @@ def read_claims(api: Api, spec: ClusterSpec) -> dict[str, Object]:
     return {claim["metadata"]["name"]: claim for claim in read_objects(api, "PersistentVolumeClaim", spec.name)}
 
 
-def refuse_second_cluster(api: Api, spec: ClusterSpec, allowed: Collection[str]) -> tuple[Finding, ...]:
+def refuse_second_cluster(
+    api: Api, spec: ClusterSpec, allowed: Collection[str], *, of_chart: bool = False
+) -> tuple[Finding, ...]:
     """Ask for consent if a cluster of this name has volumes in another namespace, because a deploy does not move them.
 
-    Returns a warning if the user may not list the claims of all namespaces.
+    Returns a warning if the user may not list the claims of all namespaces. A cluster `of_chart` needs neither consent nor
+    warning: a release can't change its namespace, so one elsewhere is another release.
 
     Raises:
         PlanError: there are such volumes, but `allowed` lacks ``starts-second-cluster``; or both clusters would write
             to the same directories (``volume-directory-used``).
     """
     cluster = spec.name
+    if of_chart and pods_of(spec).export is None:
+        return ()
     found = if_allowed(lambda: api.read("/api/v1/persistentvolumeclaims", labelSelector=selector(cluster)))
     if found is None:
         text = (
@@ -66,7 +71,8 @@ def refuse_second_cluster(api: Api, spec: ClusterSpec, allowed: Collection[str])
             f"second, empty cluster in {api.namespace}. To keep the first one, put kubernetes.namespace back"
         )
         hazard = Hazard(HazardKind.STARTS_SECOND_CLUSTER, cluster, text)
-        if refusal := missing_consent((hazard,), allowed, f"the deploy to namespace {api.namespace}"):
+        refusal = missing_consent((hazard,), allowed, f"the deploy to namespace {api.namespace}")
+        if refusal is not None and not of_chart:
             raise refusal
         _refuse_same_export(api, spec, others)
     return ()

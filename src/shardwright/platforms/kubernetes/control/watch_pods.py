@@ -23,6 +23,8 @@ from shardwright.waiting import Wait
 
 LIMIT = 300.0
 """Time limit in seconds for pods to run. This may include adding nodes, creating volumes and pulling images."""
+ATTACH_LIMIT = 480.0
+"""The limit if a volume is still attached to another node. Kubernetes takes it from a dead one after 6 minutes."""
 GRACE = 4.0
 """After this many seconds, the wait ends early if a pod has a problem that does not go away by waiting."""
 CHECK_LIMIT = 15.0
@@ -91,7 +93,7 @@ class PodWait:
         clock: tells the time and waits.
         cluster: name of the cluster.
         progress: is told which pod is missing, and why.
-        stranded: the pods that keep a volume on a lost node, and why they do.
+        stranded: the pods that keep a volume on a lost or drained node, each with a reason and a message.
         work: tells how far the last saves of these pods are.
     """
 
@@ -101,7 +103,7 @@ class PodWait:
         clock: Clock,
         cluster: str,
         progress: Progress,
-        stranded: Mapping[str, str] | None = None,
+        stranded: Mapping[str, tuple[str, str]] | None = None,
         work: Callable[[Iterable[str]], Iterable[Work]] = lambda _: (),
     ) -> None:
         self._api, self._clock, self._cluster, self._progress = api, clock, cluster, progress
@@ -147,6 +149,8 @@ class PodWait:
                 return pods
             ending[:] = [name for name in missing if name in pods and pods[name].leaving and pods[name].running]
             reasons = self._reasons(missing, pods, waited)
+            if any(reason == "FailedAttachVolume" for reason, _ in reasons.values()):
+                wait.limit = ATTACH_LIMIT
             stuck = [pods[n] for n in missing if n in pods and _is_stuck(pods[n], reasons[n][0])]
             reasons |= self._replace(stuck, names, all_failed=waited < GRACE / 2 and not but) if stuck else {}
             hopeless = {reason for reason, _ in reasons.values()} & HOPELESS.keys()
@@ -186,7 +190,7 @@ class PodWait:
         """Why each pod does not run. Reads events only if the wait takes longer than usual."""
         found = {n: _why(pods.get(n)) for n in missing}
         waiting = (name for name, (reason, _) in found.items() if reason == "FailedScheduling")
-        found |= {name: ("VolumeOnLostNode", self._stranded[name]) for name in waiting if name in self._stranded}
+        found |= {name: self._stranded[name] for name in waiting if name in self._stranded}
         if waited < GRACE / 2 or all(reason in HOPELESS for reason, _ in found.values()):
             return found
         said = last_warnings(self._api.objects("Event"))
