@@ -27,7 +27,9 @@ backups:
   # The volume at the directory of the backups. {size: 50Gi} for a new claim, also with name, storageClassName and
   # accessModes; or {name: NAME} for one that exists. Nothing deletes it.
   claim: {}
-  # Drills and restores need memory for the largest shard, and 256Mi more.
+  # The account of backups and drills: {annotations: {...}} for a cloud role, or {name: NAME} for one that exists.
+  serviceAccount: {}
+  # Drills need memory for the largest shard, and 256Mi more.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}
@@ -40,6 +42,8 @@ backups:
 restore:
   from: ""
   options: [] # more arguments of shardwright restore; default: cluster.backup.drill_options
+  # As for backups, whose annotations are the default. This account gets the rights of the reconciler.
+  serviceAccount: {}
 
 # true: the reconciler may read nodes, volumes, StorageClasses and the claims of all namespaces: to check zones and
 # volumes, and to heal dead nodes.

@@ -10,6 +10,7 @@ import pytest
 import yaml
 from tests.kit.environments import ROOT
 
+from shardwright.engines.known_modules import IN_IMAGES, KNOWN
 from shardwright.spec.json_schema import json_schema
 from shardwright.spec.kubernetes import MEANINGLESS
 
@@ -22,6 +23,9 @@ LARGEST_EXACT = 2**53 - 1
 
 def section(**fields):
     return {**MAP, "additionalProperties": False, "properties": fields}
+
+
+ACCOUNT = section(name=TEXT, annotations=TEXT_MAP)
 
 
 def cluster_schema():
@@ -50,7 +54,12 @@ def backups_schema():
     size = {**TEXT, "pattern": r"^[0-9]+(\.[0-9]+)?[MGTP]i?$"}
     claim = section(name=TEXT, size=size, storageClassName=TEXT, accessModes=modes)
     claim["dependencies"] = {"storageClassName": ["size"], "accessModes": ["size"]}
-    return section(claim=claim, resources=MAP, **dict.fromkeys(("env", "envFrom", "volumes", "volumeMounts"), MAPS))
+    return section(
+        claim=claim,
+        serviceAccount=ACCOUNT,
+        resources=MAP,
+        **dict.fromkeys(("env", "envFrom", "volumes", "volumeMounts"), MAPS),
+    )
 
 
 def values_schema() -> str:
@@ -69,7 +78,7 @@ def values_schema() -> str:
         networkPolicy=section(enabled=SWITCH, apiServer=section(ports=ports, to=MAPS), egress=MAPS, metricsFrom=MAPS),
         monitoring=section(podMonitor=SWITCH, rules=SWITCH, labels=TEXT_MAP),
         backups=backups_schema(),
-        restore=section(**{"from": TEXT}, options={"type": "array", "items": TEXT}),
+        restore=section(**{"from": TEXT}, options={"type": "array", "items": TEXT}, serviceAccount=ACCOUNT),
         priorityClassName=TEXT,
         **dict.fromkeys(("resources", "podSecurityContext", "affinity"), MAP),
         **dict.fromkeys(("podLabels", "podAnnotations", "nodeSelector"), TEXT_MAP),
@@ -117,7 +126,22 @@ def monitoring() -> str:
     return json.dumps({"comment": f"Generated from docs/prometheus by: {UPDATE}", **parts}, indent=2) + "\n"
 
 
-GENERATED = {"values.schema.json": values_schema, "role-rules.yaml": role_rules, "monitoring.json": monitoring}
+def known_modules() -> str:
+    return json.dumps({name: f"{IN_IMAGES}/{module.file}" for name, module in KNOWN.items()}, indent=2) + "\n"
+
+
+def copy_engine() -> str:
+    source = "templates/kubernetes/copy-engine.sh"
+    return (ROOT / source).read_text().replace("\n", f"\n# Generated from {source} by: {UPDATE}\n", 1)
+
+
+GENERATED = {
+    "known-modules.json": known_modules,
+    "copy-engine.sh": copy_engine,
+    "values.schema.json": values_schema,
+    "role-rules.yaml": role_rules,
+    "monitoring.json": monitoring,
+}
 
 
 @pytest.mark.parametrize(("name", "generate"), GENERATED.items())

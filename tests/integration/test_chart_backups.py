@@ -136,6 +136,7 @@ def test_a_restore_alone_mounts_the_claim_around_its_folder_and_replaces_the_rec
     [
         ("restore: {from: /backups}", "backups.claim.name"),
         (CLAIM, "a directory to mount it at"),
+        ("backups: {serviceAccount: {name: mine, annotations: {a: b}}}", "an existing account"),
         ("backups: {claim: {size: 50}}", "size"),
         ("backups: {claim: {storageClassName: nfs}}", "size"),
     ],
@@ -143,3 +144,55 @@ def test_a_restore_alone_mounts_the_claim_around_its_folder_and_replaces_the_rec
 def test_new_values_that_can_not_work_are_refused(values: str, text: str) -> None:
     done = template(values)
     assert (done.returncode, text in done.stderr) == (1, True), done.stderr
+
+
+def rules_of(objects: list[dict], account: str) -> list[dict]:
+    by_name = {(one["kind"], one["metadata"]["name"]): one for one in objects}
+    roles = [one["roleRef"] for one in objects if account in [subject["name"] for subject in one.get("subjects", ())]]
+    return [rule for role in roles for rule in by_name[role["kind"], role["name"]]["rules"]]
+
+
+@pytest.mark.parametrize(("tls", "secret"), [("true", "cache-ca"), ("{secret: issued}", "issued")])
+def test_backups_change_only_their_lock_and_read_only_the_secrets_of_their_cluster(tls: str, secret: str) -> None:
+    logins = "security: {password: {secret: login/a}, previous: {secret: old/b}}"
+    users = "users: {shop: {role: app, password: {secret: shop/c}}}"
+    more = "{clusterRole: true, restore: {from: /backups}}"
+    objects = rendered(to("/backups"), CLAIM, more, f"cluster: {{tls: {tls}, {logins}, {users}}}")
+    (account,) = {pod_template(job)["spec"]["serviceAccountName"] for job in of_kind(objects, "CronJob")}
+    rules = rules_of(objects, account)
+    assert {kind for rule in rules if {*rule["verbs"]} - {"get", "list"} for kind in rule["resources"]} == {"leases"}
+    (names,) = (rule["resourceNames"] for rule in rules if "secrets" in rule["resources"])
+    assert {*names} == {"cache", "cache.password-history", "login", "old", "shop", secret}
+    lacking = [rule for rule in rules_of(objects, "cache-reconciler") if rule not in rules_of(objects, "cache-restore")]
+    assert [rule["resources"] for rule in lacking] == [["jobs"], ["persistentvolumeclaims"]]
+
+
+@pytest.mark.parametrize(
+    ("backups", "restore", "made"),
+    [
+        ("annotations: {role: a}", "", {"cache-backups": {"role": "a"}, "cache-restore": {"role": "a"}}),
+        ("name: mine", "annotations: {role: b}", {"cache-restore": {"role": "b"}}),
+        ("name: cache-reconciler", "name: cache-reconciler", {}),
+    ],
+)
+def test_the_accounts_of_jobs_get_annotations_or_exist_already(backups: str, restore: str, made: dict) -> None:
+    values = (f"backups: {{serviceAccount: {{{backups}}}}}", f"restore: {{serviceAccount: {{{restore}}}}}")
+    objects = rendered(to("restic:"), "restore: {from: 'restic:'}", *values)
+    accounts = [one["metadata"] for one in of_kind(objects, "ServiceAccount")]
+    assert {one["name"]: one.get("annotations") for one in accounts} == {"cache-reconciler": None, **made}
+    restoring = json.loads(spec_files(objects)["chart-jobs.json"])["restore"]["pod"]
+    for pod in (restoring, *map(pod_template, of_kind(objects, "CronJob"))):
+        assert rules_of(objects, pod["spec"]["serviceAccountName"])
+
+
+@pytest.mark.parametrize(("ids", "user"), [("", 999), ("securityContext: none", None)])
+def test_a_drill_gets_the_engine_and_the_modules_of_the_servers(ids: str, user: int | None) -> None:
+    modules = "modules: [json, /opt/a.so, {name: bloom}, {name: search, path: /opt/b.so}]"
+    values = f"cluster: {{{modules}, kubernetes: {{imagePullSecrets: [registry], {ids}}}}}"
+    backup, drill = (pod_template(job)["spec"] for job in of_kind(rendered(to("restic:"), values), "CronJob"))
+    engine, _ = drill["initContainers"]
+    assert (engine["image"], engine["securityContext"].get("runAsUser")) == ("registry.example.com/valkey:9", user)
+    known = "/usr/local/lib/redis/modules"
+    assert engine["command"][-4:] == [f"{known}/rejson.so", "/opt/a.so", f"{known}/redisbloom.so", "/opt/b.so"]
+    assert drill["imagePullSecrets"] == [{"name": "registry"}]
+    assert "valkey:9" not in json.dumps(backup)

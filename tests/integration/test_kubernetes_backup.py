@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import random
 import re
 import secrets
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +17,8 @@ import redis
 from tests.kit.environments import CANARY, SHARDWRIGHT, logs_in
 from tests.kit.hints import advised
 from tests.kit.kubernetes import KubernetesCluster
-from tests.kit.pods import Pods, import_engine, pods_of
+from tests.kit.pods import Pods, import_engine, pods_of, read_until
+from tests.kit.sentinel_pods import MODE
 from tests.kit.tool_image import import_tool
 from tests.kit.waiting import wait_for
 
@@ -70,15 +73,75 @@ def has_all_keys(pods: Pods) -> bool:
 def test_new_pods_get_a_backup_and_no_client_sees_half_of_it(source: Pods, target: Pods) -> None:
     expect(source, 0, "backed up 300 keys", "backup", "--to", str(target.directory / "sets"), "--bandwidth", "2mb")
     expect(source, 4, "[restore-not-empty]", "restore", "--from", str(target.directory / "sets"))
-    with target.start("restore", "--from", "sets", "--bandwidth", "1mb") as process:
-        assert process.stdout is not None
-        assert any("keys of shard-2" in line for line in process.stdout)
+    with target.start("restore", "--from", "sets") as process:
+        read_until(process, "join the seeds")
         process.kill()
     expect(target, 4, "[restore-unfinished]", "deploy")
     assert not logs_in(target.address(), 6379, CANARY)
     output = expect(target, 0, "300 keys of saved-", "restore", "--from", "sets")
     assert has_all_keys(target)
+    assert "sent 3 snapshots" in output, output
     assert re.search(rf"that of namespace {source.space} in Kubernetes cluster [0-9a-f]{{12}} is used", output), output
+
+
+@pytest.mark.long
+def test_a_cache_without_claims_is_seeded_with_more_shards(source: Pods, target: Pods) -> None:
+    expect(source, 0, "backed up 300 keys", "backup", "--to", str(target.directory / "sets"))
+    target.write(
+        ("name: cache", "name: saved"), ("  storage: {size: 1Gi}\n", "shards: 4\n"), ('save: ["3600 1"]', "save: []")
+    )
+    expect(target, 0, "sent 3 snapshots", "restore", "--from", "sets")
+    assert has_all_keys(target)
+    assert target.kubectl("get", "pvc", "--output=name") == ""
+    assert not {"dump.rdb", ".shardwright-seed"} & {*target.shell("saved-shard-1-0", "ls -A /data/6379").split()}
+
+
+@pytest.mark.long
+def test_a_user_who_may_not_enter_pods_copies_the_keys(source: Pods, target: Pods) -> None:
+    expect(source, 0, "backed up 300 keys", "backup", "--to", str(target.directory / "sets"))
+    rules = json.loads(target.kubectl("get", "role", "shardwright", "--output=json"))["rules"]
+    fewer = [rule for rule in rules if rule["resources"] != ["pods/exec"]]
+    target.kubectl("patch", "role", "shardwright", "--type=merge", f"--patch={json.dumps({'rules': fewer})}")
+    for preview in (["--dry"], []):
+        expect(target, 0, "one by one: this user may not run commands", "restore", "--from", "sets", *preview)
+    assert has_all_keys(target)
+
+
+def spoil(sets: Path, copy: Path) -> None:
+    """Copy a backup of one shard. Its snapshot then has the checksum of the manifest, but no server loads it."""
+    (file,) = shutil.copytree(sets, copy).glob("*/*.rdb")
+    good, manifest = file.read_bytes(), file.with_name("manifest.json")
+    file.write_bytes(bad := good[:-8] + b"mismatch")
+    manifest.write_text(manifest.read_text().replace(*(hashlib.sha256(one).hexdigest() for one in (good, bad))))
+
+
+@pytest.mark.long
+def test_one_primary_is_seeded_after_an_unloadable_snapshot_and_after_a_kill(target: Pods) -> None:
+    def start_over(*changes: tuple[str, str]) -> None:
+        expect(target, 0, "", "remove", "--confirm-data", "cache")
+        target.kubectl("wait", "pvc", "--all", "--for=delete", "--timeout=55s")
+        target.write(*changes)
+
+    standalone = (MODE[0], "mode: standalone")
+    target.write(standalone)
+    expect(target, 0, "proved", "deploy")
+    target.clients()[0].mset(KEYS)
+    expect(target, 0, "backed up 300 keys", "backup", "--to", "sets")
+    spoil(target.directory / "sets", target.directory / "spoiled")
+
+    start_over(standalone)
+    output = expect(target, 5, "[snapshot-refused]", "restore", "--from", "spoiled")
+    assert "did not start with its snapshot" in output, output
+    assert not logs_in(target.address(), 6379, CANARY)
+    expect(target, 0, "sent 1 snapshot", "restore", "--from", "sets")
+    assert target.clients()[0].mget([*KEYS]) == [*KEYS.values()]
+
+    start_over(MODE, ("aof: false", "aof: true"))
+    with target.start("restore", "--from", "sets") as process:
+        read_until(process, "watch the primary")
+        process.kill()
+    expect(target, 0, "sent 1 snapshot", "restore", "--from", "sets")
+    assert [server.mget([*KEYS]) == [*KEYS.values()] for server in target.clients()] == [True] * 3
 
 
 @pytest.mark.long

@@ -8,6 +8,7 @@ import random
 import re
 import secrets
 import signal
+import subprocess
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -20,10 +21,15 @@ from tests.kit.environments import CANARY, logs_in
 from tests.kit.helm import Release, needs_helm
 from tests.kit.helm_backups import CLAIM, await_status, count_keys, daily, remove_with_data, write_spec
 from tests.kit.hints import advised
+from tests.kit.importing import contents, fill, old_server, raw, saved
 from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.official_images import TALLY, import_redis_8
 from tests.kit.pods import Pods, import_engine, pods_of
+from tests.kit.releases import release_or_skip
+from tests.kit.sentinel_pods import MODE
 from tests.kit.tool_image import import_tool
 from tests.kit.waiting import wait_for
+from tests.released.record import check_out
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800), needs_helm]
 KEYS = {f"key-{n}": random.Random(n).randbytes(10_000) for n in range(300)}
@@ -100,7 +106,7 @@ def test_a_release_starts_from_its_scheduled_backup(pods: Pods, tool_image: str)
     slowly = {"from": "/backups", "options": ["--bandwidth=10kb"]}
     release.finish(release.start_with_values("install", **values | {"restore": slowly}))
     await_status(release, "restore", "has begun")
-    wait_for(lambda: "keys of shard-1" in log_of(pods, "cache-restore"), limit=400)
+    wait_for(lambda: "send shard-1" in log_of(pods, "cache-restore"), limit=400)
     kill_restore(pods)
     await_status(release, "code", "backup-job-failed")
     pods.kubectl("delete", "pods", "--selector=app.kubernetes.io/component=reconciler", "--grace-period=1")
@@ -163,13 +169,111 @@ def test_a_slow_backup_holds_up_no_deploy_and_one_into_the_pod_does_not_count(po
     await_status(release, "backup", "none is known")
 
 
+def may(pods: Pods, account: str, right: str) -> bool:
+    user = f"--as=system:serviceaccount:{pods.space}:{account}"
+    words = pods.lab.kubectl_command(f"--namespace={pods.space}", "auth", "can-i", user, *right.split())
+    answer = subprocess.run(words, capture_output=True, text=True, timeout=60).stdout.strip()
+    return {"yes": True, "no": False}[answer]
+
+
+def run_job(pods: Pods, kind: str) -> str:
+    """Run a backup or a drill now. Returns its log."""
+    job = f"{kind}-{secrets.token_hex(2)}"
+    pods.kubectl("create", "job", job, f"--from=cronjob/cache-{kind}s")
+
+    def phases() -> set[str]:
+        time.sleep(1)  # each look starts kubectl
+        return {*pods.kubectl("get", "pods", f"--selector=job-name={job}", "-ojsonpath={..phase}").split()}
+
+    wait_for(lambda: phases() & {"Succeeded", "Failed"}, f"the end of {job}", limit=300)
+    log = log_of(pods, job)
+    assert phases() == {"Succeeded"}, log
+    return log
+
+
+def test_redis_8_with_a_module_is_imported_backed_up_drilled_and_restored(pods: Pods, tool_image: str) -> None:
+    """The image of shardwright has neither that engine nor the module."""
+    pods.image = import_redis_8(pods.lab, pods.directory)
+    with old_server(pods.directory, release_or_skip("redis", "8.8")) as old:
+        fill(old)
+        wanted, dump = contents([old]), saved(old, pods.directory / "old.rdb")
+    engine = ("engine: valkey", f"engine: redis\nmodules: [{{name: tally, path: {TALLY}, arguments: [10]}}]")
+    write_spec(pods, daily(LATER), engine, ("aof: false", "aof: true"))
+    release, role = Release(pods, tool_image), {"example.com/role": "backups"}
+    backups = CLAIM | {"serviceAccount": {"annotations": role}}
+    release.run("install", backups=backups)
+
+    def ask(*words: str) -> object:
+        with client_of(pods) as client:
+            return client.execute_command(*words, target_nodes=client.get_node_from_key(words[1]))
+
+    script = "cat >/tmp/old.rdb && shardwright import /etc/shardwright --from /tmp/old.rdb"
+    words = (f"--namespace={pods.space}", "exec", "--stdin", "deployment/cache-reconciler", "--", "sh", "-c", script)
+    done = subprocess.run(pods.lab.kubectl_command(*words), input=dump.read_bytes(), capture_output=True, timeout=300)
+    assert (done.returncode, b"imported and compared" in done.stdout) == (0, True), (done.stdout + done.stderr).decode()
+    assert "engine" not in pods.kubectl("get", "statefulsets", "--output=name")
+    assert ask("TALLY.ADD", "tally") == 11
+
+    assert "checked without loading" in (log := run_job(pods, "backup")), log
+    assert "the servers load the snapshots themselves" in run_job(pods, "drill")
+    accounts = pods.kubectl("get", "pods", "--selector=shardwright/job", "-ojsonpath={..serviceAccountName}")
+    assert accounts.split() == ["cache-backups"] * 2
+    rights = ["get secret/login", "get secret/other", "list secrets", "delete pvc", "delete pods", "patch statefulsets"]
+    rights += ["create jobs", "create pods --subresource=exec"]
+    assert [right for right in rights if may(pods, "cache-backups", right)] == ["get secret/login"]
+
+    remove_with_data(release)
+    release.run("install", backups=backups, restore={"from": "/backups"})
+    assert "sent 3 snapshots" in release.status()["restore"], log_of(pods, "cache-restore")
+    assert (ask("TALLY.GET", "tally"), ask("DEL", "tally")) == (11, 1)
+    assert contents(raw(one.get_connection_kwargs()["host"], 6379, CANARY) for one in pods.clients()) == wanted
+    for account in ("cache-backups", "cache-restore"):
+        found = pods.kubectl("get", "serviceaccount", account, "-ojsonpath={.metadata.annotations}")
+        assert json.loads(found).items() >= role.items()
+
+    # One server can't load three snapshots, so the job itself needs the engine.
+    remove_with_data(release)
+    pods.write(engine, (MODE[0], "mode: standalone"))
+    release.run("install", backups=backups, restore={"from": "/backups"})
+    assert "keys are copied one by one" in log_of(pods, "cache-restore")
+    server = raw(pods.address(), 6379, CANARY)
+    assert (server.execute_command("TALLY.GET", "tally"), server.execute_command("DEL", "tally")) == (11, 1)
+    assert contents([server]) == wanted
+
+
+def test_a_release_of_0_4_with_tls_keeps_its_backups(pods: Pods, tool_image: str, monkeypatch) -> None:
+    old, release = check_out("0.4.0", pods.directory / "0.4.0"), Release(pods, tool_image)
+    record = "shardwright-0.4.0.dist-info/METADATA,,\n"  # the builder of the image reads it
+    (old.with_name("shardwright-0.4.0.dist-info") / "RECORD").write_text(record)
+    with monkeypatch.context() as patch:
+        patch.setenv("PYTHONPATH", str(old.parent))
+        earlier = Release(pods, import_tool(pods.lab, pods.directory))
+    assert Path(earlier.chart).is_relative_to(pods.directory)
+
+    def servers() -> list[redis.Redis]:
+        hosts = (client.get_connection_kwargs()["host"] for client in pods.clients())
+        return [redis.Redis(host, password=CANARY, ssl=True, ssl_cert_reqs="none", socket_timeout=30) for host in hosts]
+
+    write_spec(pods, daily(LATER), MODE, ("engine:", "tls: true\nengine:"), replicas=2)
+    earlier.run("install", backups=CLAIM)
+    next(server for server in servers() if server.role()[0] == b"master").mset(KEYS)
+    (folder,) = re.findall(r"/backups/cache-\S+", run_job(pods, "backup"))
+
+    release.run("upgrade", backups=CLAIM)
+    assert "backed up 300 keys" in run_job(pods, "backup")
+    remove_with_data(release)
+    release.run("install", backups=CLAIM, restore={"from": folder})
+    assert "sent 1 snapshot" in release.status()["restore"]
+    assert [server.mget([*KEYS]) == [*KEYS.values()] for server in servers()] == [True] * 3
+
+
 def init_restic(pods: Pods) -> None:
     """Run `restic init` with the volume and the variables of a backup."""
     job = json.loads(
         pods.kubectl("create", "job", "init", "--from=cronjob/cache-backups", "--dry-run=client", "-ojson")
     )
     pod = job["spec"]["template"]["spec"]
-    pod["containers"] = [pod.pop("initContainers")[0] | {"command": ["restic", "--repo=/backups", "init"]}]
+    pod["containers"] = [pod.pop("initContainers")[-1] | {"command": ["restic", "--repo=/backups", "init"]}]
     job["metadata"], job["spec"]["template"]["metadata"] = {"name": "init"}, {}
     (file := pods.directory / "init.json").write_text(json.dumps(job))
     pods.kubectl("create", f"--filename={file}")

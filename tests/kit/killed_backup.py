@@ -44,7 +44,7 @@ def watch(fatal: int, pattern: str, moment: str, victim: str) -> None:
     from shardwright.backups.control.restore_keys import HiddenKeyWriter, StreamKeyWriter
     from shardwright.modes.cluster.control import run
     from shardwright.platforms.hosts.control.host_access import HostAccess
-    from shardwright.platforms.hosts.control.seed_files import SeedFiles
+    from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
     from shardwright.platforms.hosts.control.shared_backup import SharedBackup
 
     numbers = count(1)
@@ -74,7 +74,7 @@ def watch(fatal: int, pattern: str, moment: str, victim: str) -> None:
     if "backup" in sys.argv:
         wrap(os, "fsync", lambda _: ("fsync", ""))
     if pattern and not lost:
-        wrap(SeedFiles, "send", lambda _, seat, __: ("upload", seat))
+        wrap(HostSeedFiles, "send", lambda _, seat, __: ("upload", seat))
         wrap(SharedBackup, "copy", lambda _, __, ___, instance, *____: ("upload", instance.seat))
         wrap(HostAccess, "carry_out", lambda _, __, changes, ___: _seeding(changes))
     wrap(ShardCopier, "_receive", lambda _, step, *__: ("snapshot", step.node))

@@ -1,4 +1,4 @@
-"""Stand-ins for the official images of Valkey and Redis, made without a registry. Both have the bundled engine.
+"""Stand-ins for the official images of Valkey and Redis, made without a registry.
 
 They follow the Dockerfiles of valkey-io/valkey-container and redis/docker-library-redis: the user 999, with the group 999
 on Debian and 1000 on Alpine; no `USER`; `/data` as the working directory; an entry point that drops root. Debian's has dash,
@@ -21,6 +21,8 @@ import pytest
 from tests.kit.kubernetes import KubernetesLab
 from tests.kit.lab import sources
 from tests.kit.lab.common import LabError, apt_get, cache_dir, install_missing, locked, run
+from tests.kit.modules import build_module
+from tests.kit.releases import release_or_skip
 
 from shardwright.app.engine_image import build_image
 from shardwright.platforms.kubernetes.control.image_libraries import needed
@@ -38,6 +40,7 @@ MKTEMP MV OD READLINK RM SHA256SUM SLEEP FEATURE_FANCY_SLEEP SORT STAT FEATURE_S
 FEATURE_SYNC_FANCY FEATURE_DD_IBS_OBS FEATURE_READLINK_FOLLOW TAIL TIMEOUT TOUCH TR FEATURE_TR_CLASSES TRUE FALSE WC
 """
 """A part of the options of Alpine's busybox. All of them would take minutes to compile."""
+TALLY = "/usr/local/lib/redis/modules/tally.so"
 COMPILERS = {"musl-gcc": "musl-tools", "make": "make", "gcc": "gcc", "bzip2": "bzip2"}
 ENTRY_POINT = b"""#!/bin/sh
 [ "$(id -u)" != 0 ] || exec setpriv --reuid=valkey --regid=valkey --clear-groups -- "$@"
@@ -46,17 +49,34 @@ exec "$@"
 
 
 def import_stand_in(lab: KubernetesLab, directory: Path, system: str) -> str:
-    """Import the stand-in for ``debian`` or ``alpine`` on all nodes. Returns its name."""
+    """Import the stand-in for ``debian`` or ``alpine`` on all nodes, with the bundled engine. Returns its name."""
+    return _import(lab, directory, system, "valkey:9.1", [*_engine()])
+
+
+def import_redis_8(lab: KubernetesLab, directory: Path) -> str:
+    """Import Debian's stand-in with Redis 8.8, and the module of `tally.c` at `TALLY`. Returns its name."""
+    server = release_or_skip("redis", "8.8")
+    programs = [server, server.with_name("redis-cli")]
+    entries = [Entry(f"usr/local/bin/{path.name}", 0o755, path.read_bytes()) for path in programs]
+    entries += [Entry(f"usr/local/bin/redis-check-{kind}", link="redis-server") for kind in ("rdb", "aof")]
+    for path in map(Path, needed(programs, "install it")):
+        place = f"usr/local/lib/{path.name}" if path.is_relative_to(server.parents[1]) else str(path)[1:]
+        entries.append(Entry(place, 0o755, path.read_bytes()))
+    entries.append(Entry(TALLY[1:], 0o755, build_module(directory / "tally.so").read_bytes()))
+    return _import(lab, directory, "debian", "redis:8.8", entries)
+
+
+def _import(lab: KubernetesLab, directory: Path, system: str, tag: str, engine: list[Entry]) -> str:
     group, tools = (999, _debian()) if system == "debian" else (1000, _alpine())
     accounts = {
         "etc/passwd": f"root:x:0:0::/root:/bin/sh\nvalkey:x:999:{group}::/home/valkey:/bin/sh\n",
         "etc/group": f"root:x:0:\nvalkey:x:{group}:\n",
     }
-    entries = [*_engine(), *tools, *(Entry(path, 0o644, text.encode()) for path, text in accounts.items())]
+    entries = [*engine, *tools, *(Entry(path, 0o644, text.encode()) for path, text in accounts.items())]
     entries += [Entry("usr/local/bin/docker-entrypoint.sh", 0o755, ENTRY_POINT), Entry("data"), Entry("tmp", 0o1777)]
     container = {"Env": ["PATH=/usr/local/bin:/usr/bin:/bin"], "WorkingDir": "/data"}
-    container |= {"Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["valkey-server"]}
-    name = f"docker.io/local/valkey:9.1-{system}"
+    container |= {"Entrypoint": ["docker-entrypoint.sh"], "Cmd": [f"{tag.partition(':')[0]}-server"]}
+    name = f"docker.io/local/{tag}-{system}"
     (archive := directory / f"{system}.tar").write_bytes(image(platform.machine(), entries, container).archive(name))
     lab.import_image(archive)
     return name

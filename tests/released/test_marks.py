@@ -146,11 +146,14 @@ def test_the_jobs_of_a_helm_release(project, tmp_path):
 def test_the_chart_keeps_the_schedules_and_the_place_of_backups(project):
     before = objects(project.directory / "helm-backups/rendered")
     today = project.render_chart(HELM, "today", "helm-backups/values.yaml")
+    account = "spec.serviceAccountName: cache-reconciler"  # since 0.5.0, the jobs have their own
+    assert {name for _, name in before.keys() - today.keys() if not name.startswith("cache-reconciler-")} == set()
     for name in ("cache-backups", "cache-drills"):
-        assert lacking(before["CronJob", name]["spec"], today["CronJob", name]["spec"]) == []
+        changes = lacking(before["CronJob", name]["spec"], today["CronJob", name]["spec"])
+        assert {*changes} <= {f".jobTemplate.spec.template.{account}"}
     old, new = json.loads(jobs_file(before)), json.loads(jobs_file(today))
     for field in ("place", "claim", "newClaim", "restore"):
-        assert lacking(old[field], new[field]) == []
+        assert {*lacking(old[field], new[field])} <= {f".pod.{account}"}
 
 
 def directory_with(project, mark):

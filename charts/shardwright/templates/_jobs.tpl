@@ -70,7 +70,7 @@ shardwright/job: {{ .job }}
 app.kubernetes.io/component: backup
 {{- end -}}
 
-{{/* Takes root, name, command, and tmp: the name of its temporary volume. */}}
+{{/* Takes root, name, command; tmp, the name of its temporary volume; and engine, whether it gets that of the servers. */}}
 {{- define "shardwright.jobContainer" -}}
 {{- $values := .root.Values -}}
 {{- $own := $values.backups | default dict -}}
@@ -79,12 +79,17 @@ app.kubernetes.io/component: backup
 {{- $rootCa := dict "configMapKeyRef" (dict "name" "kube-root-ca.crt" "key" "ca.crt" "optional" true) -}}
 {{- $authority := dict "name" "SHARDWRIGHT_KUBERNETES_CA" "valueFrom" $rootCa -}}
 {{- $mounts := list (dict "name" "spec" "mountPath" "/etc/shardwright" "readOnly" true) (dict "name" .tmp "mountPath" "/tmp") -}}
+{{- $env := list $result $authority -}}
+{{- if .engine -}}
+  {{- $env = append $env (dict "name" "SHARDWRIGHT_ENGINE_COPY" "value" "/shardwright-engine") -}}
+  {{- $mounts = append $mounts (dict "name" "shardwright-engine" "mountPath" "/shardwright-engine" "readOnly" true) -}}
+{{- end -}}
 name: {{ .name }}
 image: {{ quote $values.image }}
 imagePullPolicy: {{ $values.imagePullPolicy }}
 command: {{ toJson .command }}
 workingDir: /tmp
-env: {{ concat (list $result $authority) ($values.env | default list) ($own.env | default list) | toJson }}
+env: {{ concat $env ($values.env | default list) ($own.env | default list) | toJson }}
 {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}
 envFrom: {{ toJson . }}
 {{- end }}
@@ -97,6 +102,55 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 volumeMounts: {{ concat $mounts (include "shardwright.jobStorage" .root | fromJson).mounts | toJson }}
+{{- end -}}
+
+{{/* redis or valkey. */}}
+{{- define "shardwright.product" -}}
+{{- $engine := .Values.cluster.engine -}}
+{{- if kindIs "map" $engine }}{{ $engine = $engine.product }}{{ end -}}
+{{- ternary "redis" "valkey" (eq $engine "redis") -}}
+{{- end -}}
+
+{{/* Copies the server and the modules out of the servers' image. If that fails, the job uses the bundled engine. */}}
+{{- define "shardwright.engineContainer" -}}
+{{- $pods := .Values.cluster.kubernetes -}}
+{{- $known := .Files.Get "known-modules.json" | fromJson -}}
+{{- $command := list "sh" "-c" "sh /etc/shardwright/copy-engine.sh \"$@\" || true" "sh" "/shardwright-engine" (include "shardwright.product" .) -}}
+{{- range $module := .Values.cluster.modules -}}
+  {{- if kindIs "map" $module }}{{ $module = $module.path | default $module.name }}{{ end -}}
+  {{- $command = append $command (get $known (toString $module) | default (toString $module)) -}}
+{{- end -}}
+{{- $ids := ternary $pods.securityContext (dict "runAsUser" 999) (hasKey $pods "securityContext") -}}
+name: engine
+image: {{ quote $pods.image }}
+imagePullPolicy: {{ $pods.imagePullPolicy | default "IfNotPresent" }}
+command: {{ toJson $command }}
+{{- with (.Values.backups).resources }}
+resources: {{ toJson . }}
+{{- end }}
+securityContext:
+  {{- /* The official images would start as root. */}}
+  {{- if and (kindIs "map" $ids) (not (.Values.podSecurityContext).runAsUser) }}
+  {{- with $ids.runAsUser }}
+  runAsUser: {{ int64 . }}
+  {{- end }}
+  {{- end }}
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+volumeMounts:
+  - {name: spec, mountPath: /etc/shardwright, readOnly: true}
+  - {name: shardwright-engine, mountPath: /shardwright-engine}
+{{- end -}}
+
+{{/* The ServiceAccount of backups and drills. */}}
+{{- define "shardwright.backupAccount" -}}
+{{- ((.Values.backups).serviceAccount).name | default (print (include "shardwright.cluster" .) "-backups") -}}
+{{- end -}}
+
+{{/* That of the restore. It deploys, so it needs the rights of the reconciler; and it reads the backups. */}}
+{{- define "shardwright.restoreAccount" -}}
+{{- ((.Values.restore).serviceAccount).name | default (print (include "shardwright.cluster" .) "-restore") -}}
 {{- end -}}
 
 {{/* That of the reconciler, and the servers' fsGroup, so that a job may write to a new volume. */}}
@@ -113,13 +167,19 @@ volumeMounts: {{ concat $mounts (include "shardwright.jobStorage" .root | fromJs
 {{/* The template of a job's pod. Takes root, job and command. */}}
 {{- define "shardwright.jobPod" -}}
 {{- $root := .root -}}
-{{- $work := dict "root" $root "name" .job "command" .command "tmp" "tmp" -}}
+{{- $pods := $root.Values.cluster.kubernetes -}}
+{{- /* Backups of Valkey are checked by the bundled one, and so do not depend on a second image. */ -}}
+{{- $checksRedis := and (eq .job "backup") (eq (include "shardwright.product" $root) "redis") -}}
+{{- $engine := and $pods.image (or (eq .job "drill") $checksRedis) -}}
+{{- $pullSecrets := $root.Values.imagePullSecrets | default list -}}
+{{- if $engine }}{{ $pullSecrets = concat $pullSecrets ($pods.imagePullSecrets | default list) | uniq }}{{ end -}}
+{{- $work := dict "root" $root "name" .job "command" .command "tmp" "tmp" "engine" $engine -}}
 metadata:
   labels: {{ merge (include "shardwright.jobLabels" . | fromYaml) ($root.Values.podLabels | default dict) | toJson }}
   annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" .job) ($root.Values.podAnnotations | default dict) | toJson }}
 spec:
   restartPolicy: Never
-  serviceAccountName: {{ include "shardwright.name" $root }}
+  serviceAccountName: {{ include (ternary "shardwright.restoreAccount" "shardwright.backupAccount" (eq .job "restore")) $root | quote }}
   automountServiceAccountToken: {{ ne .job "drill" }}
   enableServiceLinks: false
   {{- range $field := list "nodeSelector" "affinity" "tolerations" "priorityClassName" }}
@@ -128,7 +188,7 @@ spec:
   {{- end }}
   {{- end }}
   securityContext: {{ include "shardwright.jobSecurity" $root }}
-  {{- with $root.Values.imagePullSecrets }}
+  {{- with $pullSecrets }}
   imagePullSecrets:
     {{- range . }}
     - name: {{ quote . }}
@@ -139,6 +199,9 @@ spec:
     - {{- include "shardwright.jobContainer" $work | nindent 6 }}
   {{- else }}
   initContainers:
+    {{- if $engine }}
+    - {{- include "shardwright.engineContainer" $root | nindent 6 }}
+    {{- end }}
     - {{- include "shardwright.jobContainer" $work | nindent 6 }}
   {{- /* It has another /tmp, so it finds only backups that outlive a container. If it fails, none is made again. */}}
   {{- $list := list "sh" "-c" "shardwright backup metrics /etc/shardwright || true" }}
@@ -150,6 +213,9 @@ spec:
     - {name: tmp, emptyDir: {}}
     {{- if ne .job "restore" }}
     - {name: list-tmp, emptyDir: {}}
+    {{- end }}
+    {{- if $engine }}
+    - {name: shardwright-engine, emptyDir: {}}
     {{- end }}
     {{- range (include "shardwright.jobStorage" $root | fromJson).volumes }}
     - {{ toJson . }}

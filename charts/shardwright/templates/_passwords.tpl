@@ -26,3 +26,23 @@
   {{- fail (printf "%s names a file that the reconciler's pod does not have. Write {secret: NAME/KEY} instead, or add it to volumes and volumeMounts" .path) -}}
 {{- end -}}
 {{- end -}}
+
+{{/* The names of the Secrets that a run reads to log in to the servers, also while a password changes. As JSON. */}}
+{{- define "shardwright.loginSecrets" -}}
+{{- $cluster := include "shardwright.cluster" . -}}
+{{- $spec := .Values.cluster -}}
+{{- $names := list $cluster (print $cluster ".password-history") -}}
+{{- if kindIs "map" $spec.tls -}}
+  {{- $names = append $names ($spec.tls.secret | default (print $cluster "-ca")) -}}
+{{- else if $spec.tls -}}
+  {{- $names = append $names (print $cluster "-ca") -}}
+{{- end -}}
+{{- range $owner := concat (list $spec.security $spec.tls) (values ($spec.users | default dict)) -}}
+  {{- range $field := list "password" "previous" "retired" "ca_password" -}}
+    {{- with and (kindIs "map" $owner) (get $owner $field) -}}
+      {{- with .secret }}{{ $names = append $names (splitList "/" . | first) }}{{ end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $names | uniq | sortAlpha | toJson -}}
+{{- end -}}

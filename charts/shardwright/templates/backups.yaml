@@ -9,6 +9,7 @@ metadata:
   labels: {app.kubernetes.io/component: backup}
 data:
   cluster.yml: | {{- include "shardwright.spec" . | nindent 4 }}
+  copy-engine.sh: | {{- .Files.Get "copy-engine.sh" | trim | nindent 4 }}
 ---
 # The reconciler creates the claim: Helm would wait for it to be bound, and a GitOps tool might prune it.
 apiVersion: rbac.authorization.k8s.io/v1

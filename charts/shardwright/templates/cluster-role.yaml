@@ -36,6 +36,11 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "shardwright.name" . }}
     namespace: {{ .Release.Namespace | quote }}
+  {{- if (.Values.restore).from }}
+  - kind: ServiceAccount
+    name: {{ include "shardwright.restoreAccount" . | quote }}
+    namespace: {{ .Release.Namespace | quote }}
+  {{- end }}
 {{- else if or $labelsNodes $makesClass $makesVolumes -}}
 {{- fail "cluster.kubernetes has nodes, storage.provisioner, storage.nfs or storage.local, which need rights beyond the namespace. Set clusterRole: true, or name an existing class in storage.storageClassName" -}}
 {{- end }}

@@ -18,3 +18,8 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "shardwright.name" . }}
     namespace: {{ .Release.Namespace | quote }}
+  {{- if (.Values.restore).from }}
+  - kind: ServiceAccount
+    name: {{ include "shardwright.restoreAccount" . | quote }}
+    namespace: {{ .Release.Namespace | quote }}
+  {{- end }}

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from shardwright.model.seat import Seat
     from shardwright.modes.mode import RunResult
     from shardwright.modes.replication.recovery import Recovery
-    from shardwright.platforms.hosts.control.seed_files import SeedFiles
+    from shardwright.platforms.seed_files import SeedFiles
     from shardwright.platforms.survey_script import DiskVerb
     from shardwright.ports import Supervisor
 

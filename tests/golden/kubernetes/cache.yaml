@@ -345,6 +345,7 @@ data:
         mkdir -p /data/$port /data/run/$port
         own_volume /data/$port
         write_conf
+        [ ! -d /data/$port/.shardwright-seed ] || sh /etc/shardwright/seed.sh start || exit
         exec sh /etc/shardwright/guard.sh start "$port"
         ;;
     stop)
@@ -382,6 +383,135 @@ data:
     withdraw) withdraw ;;
     link-age) link_age ;;
     esac
+  seed.sh: |
+    #!/bin/sh
+    # Gives the server a snapshot of a backup. pod.sh runs `start`; a restore runs the other verbs, and reads their last line.
+    #
+    # A directory beside the data marks that all of it comes from an unfinished restore. That counts only while the Secret keeps
+    # clients out. The files are replaced between two containers of the same pod, so the volume stays where it is.
+    # shellcheck disable=SC2016  # the inner shells expand their arguments
+    set -u
+    umask 077
+    exec 4>&2 2>&1 # containerd ends the input of a command that closes its standard error
+
+    data=/data/6379
+    pidfile=/data/run/6379/server.pid
+    settings=/etc/shardwright/server.conf
+    passwords=/etc/shardwright-secret/server.conf
+
+    as_user() { "$@"; }
+
+    refuse() { # CODE WHAT-IS
+        echo "$2"
+        exit 1
+    }
+
+    is_closed() { grep -qs '^requirepass restoring-' "$passwords"; }
+
+    seed_marked() { is_closed && [ -d "$data/$seed" ]; }
+
+    # How a snapshot becomes the data of a server, on hosts and in pods. Each function takes its data directory and its configuration
+    # first. They need `as_user`, `refuse` and `seed_marked`.
+
+    seed=.shardwright-seed
+
+    seed_require() {
+      seed_marked "$@" || refuse restore-failed "$1 is not marked for this restore, so it was left" "run the same command again"
+    }
+
+    seed_received() { as_user stat -c %s "$1/$seed/incoming"; }
+
+    # The sha256sum of many systems is several times slower than openssl, which uses the processor's instructions for it.
+    seed_accept() { # ... <size> <sha256>
+      size=$(seed_received "$1") || return 1
+      found=$(as_user sh -c 'sync -d "$1" & { openssl dgst -sha256 -r <"$1" 2>/dev/null || sha256sum <"$1"; } && wait $!' \
+        sh "$1/$seed/incoming") || return 1
+      if [ "$size ${found%% *}" != "$3 $4" ]; then
+        as_user rm -f "$1/$seed/incoming"
+        refuse restore-failed "the snapshot in $1 has $size bytes with the checksum ${found%% *}, wanted $3 with $4" \
+          "check the disk of this host, then run the same command again"
+      fi
+      as_user mv -f "$1/$seed/incoming" "$1/$seed/snapshot"
+    }
+
+    # started.conf has the role of a server with Sentinels. Without it, the guard starts one that has data as a primary.
+    seed_clear() { # the server must be stopped; it can start after each of these commands
+      seed_require "$@"
+      as_user sh -c 'cd "$1" && rm -rf dump.rdb "$2/old" && { [ ! -e appendonlydir ] || mv appendonlydir "$2/old"; } &&
+        rm -rf "$2/old" started.conf' sh "$1" "$seed"
+    }
+
+    # With `appendonly yes`, a server ignores dump.rdb. But an append-only file begins with a snapshot, so it becomes that beginning.
+    seed_place() {
+      seed_require "$@"
+      if grep -q '^appendonly yes' "$2"; then
+        as_user sh -c 'umask 077; cd "$1/$2" && mkdir new && mv snapshot "new/$3.1.base.rdb" &&
+          echo "file $3.1.base.rdb seq 1 type b" >"new/$3.manifest" && sync -d "new/$3.manifest" new &&
+          mv new "$1/appendonlydir" && sync -d "$1"' sh "$1" "$seed" appendonly.aof
+      else
+        as_user sh -c 'mv "$1/$2/snapshot" "$1/dump.rdb" && sync -d "$1"' sh "$1" "$seed"
+      fi
+    }
+
+    mark=$data/$seed
+
+    # Nobody can enter a container whose server can't load its snapshot. So until `keep`, a second start is without data.
+    before_start() {
+        if ! is_closed; then
+            rm -rf "$mark"
+        elif [ -e "$mark/replace" ] && [ -e "$mark/snapshot" ]; then
+            rm -rf "$mark/new" && seed_clear "$data" && seed_place "$data" "$settings" && : >"$mark/placed"
+        elif [ -e "$mark/replace" ]; then
+            rm -f "$mark/placed" && seed_clear "$data" && rm -f "$mark/replace"
+        fi
+    }
+
+    # Older API servers can't pass on the end of the input. So a line with its size precedes each part, and 0 ends them.
+    read_parts() {
+        while read -r bytes; do
+            [ "$bytes" != 0 ] || return 0
+            words=$(dd bs="$bytes" count=1 iflag=fullblock 2>&1 >&3) || { echo "$words" && return 1; }
+        done
+        return 1
+    }
+
+    receive() {
+        rm -f "$mark/incoming" && read_parts 3>"$mark/incoming" && return 0
+        rm -f "$mark/incoming"
+        # If this shell ended now, the sender would see only a broken connection.
+        read_parts 3>/dev/null
+        return 1
+    }
+
+    restart() { # snapshot|empty
+        [ "$1" = snapshot ] || rm -f "$mark/snapshot"
+        read -r pid <"$pidfile" && rm -f "$mark/placed" && : >"$mark/replace" || return 1
+        echo ok # this shell ends with the container
+        # A server refuses to end while it writes its first append-only file.
+        (while kill -TERM "$pid"; do sleep 1; done </dev/null >/dev/null 2>&1 4>&- &)
+        exit 0
+    }
+
+    case $1 in
+    start)
+        before_start
+        exit
+        ;;
+    look) ! seed_marked || echo marked ;;
+    mark)
+        is_closed || refuse restore-failed "$passwords lets clients in"
+        rm -rf "$mark" && mkdir "$mark" && sync -d "$data"
+        ;;
+    receive) seed_require "$data" && receive ;;
+    accept) seed_accept "$data" "$settings" "$2" "$3" ;;
+    restart) seed_require "$data" && restart "$2" ;;
+    keep) [ ! -e "$mark/placed" ] || { rm "$mark/replace" "$mark/placed" && sync -d "$mark" && echo kept; } ;;
+    unmark) # [FILE]: a snapshot that the server would never replace, but load at each start
+        if [ -n "${2-}" ] && seed_marked; then rm -f "$data/$2" || exit; fi
+        rm -rf "$mark" && sync -d "$data"
+        ;;
+    *) false ;;
+    esac && echo ok
 ---
 # Clients reach the client port. The bus is for the pods of the cluster alone: it has no password.
 apiVersion: networking.k8s.io/v1

@@ -27,7 +27,7 @@ from shardwright.model.slots import SlotSet
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control import shared_backup
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
-from shardwright.platforms.hosts.control.seed_files import SeedFiles
+from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
 from shardwright.platforms.hosts.control.shared_backup import SharedBackup
 from shardwright.ports import no_lock
 from shardwright.spec.model import ServiceManager
@@ -71,7 +71,7 @@ class Rebuild:
         spec = replace(environment.spec, backups=(str(directory / "storage"),))
         blueprints = (environment.blueprints.of(host)[ServiceManager.DIRECT] for host in spec.hosts)
         hosts = [HostInspection(h, seen("bare-debian-12"), b) for h, b in zip(spec.hosts, blueprints, strict=True)]
-        self.files = SeedFiles(HostAccess(spec, environment.blueprints, shell), hosts, shell.upload, no_lock)
+        self.files = HostSeedFiles(HostAccess(spec, environment.blueprints, shell), hosts, shell.upload, no_lock)
         self.seeds = seeds_of(environment).choose(shards)
         self.places = [Path(self.files.instance_of(seat).data, ".shardwright-seed") for seat in self.seeds]
         for place in self.places:
@@ -95,7 +95,7 @@ class Rebuild:
         (transfer := self.open(**context)).run()
         assert self.accepted() == self.contents
         warnings = [(finding.code, finding.message) for finding in transfer.warnings()]
-        return route(transfer.source, self.seeds, transfer.readers, done=True), warnings
+        return route(transfer.source, self.files, self.seeds, transfer.readers, done=True), warnings
 
     def accepted(self) -> list[bytes | None]:
         return [file.read_bytes() if file.exists() else None for file in (place / "snapshot" for place in self.places)]

@@ -1,4 +1,7 @@
-"""Provides an engine to read snapshots on this machine: a given one, or the bundled one for a single command."""
+"""Provides an engine to read snapshots on this machine: a given one, that of the servers' image, or the bundled one.
+
+Only our own pods run the engine of the image. A workstation runs no program that Kubernetes has sent it.
+"""
 
 from __future__ import annotations
 
@@ -16,22 +19,28 @@ from tempfile import TemporaryDirectory
 from shardwright.app.session import Session
 from shardwright.engines import Version
 from shardwright.errors import ApplyError
+from shardwright.model.option_words import CHART_MOUNT
+from shardwright.model.progress import reporting
 from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.bundle.lookup import default_bundle, facts_of
 from shardwright.spec.model import ClusterSpec
 
 SECONDS = 120.0
+COPY_VARIABLE = "SHARDWRIGHT_ENGINE_COPY"
+"""Names the directory to which an init container has copied the engine of the servers' image."""
 _VERSION = re.compile(rb"^(Redis|Valkey|Server)\b.* v=(\d+\.\d+\.\d+)", re.IGNORECASE)
 _OWN_SERVER = "name a valkey-server or redis-server of this machine: --data server=FILE; or use another Linux machine"
 
 
 @contextmanager
 def local_engine(server: Path | None = None) -> Iterator[Path]:
-    """Provide the path of the server's binary: `server`, or the bundled one in a directory that is removed afterwards.
+    """Provide the path of the server's binary: `server`, that of `COPY_VARIABLE`, or the bundled one.
 
     Raises:
         ApplyError: there is no bundled engine, or it does not run here (``local-engine-failed``).
     """
+    if server is None and (copy := os.environ.get(COPY_VARIABLE)):
+        server = _server_in(Path(copy))
     if server is not None:
         yield server.absolute()
         return
@@ -70,17 +79,57 @@ class LocalEngine:
 
 def keep_local_engine(session: Session) -> Path:
     """Like `local_engine`, but until the session's stages end. The request then names it, so it is unpacked only once."""
-    program = session.resources.enter_context(local_engine(session.request.server))
+    program = session.resources.enter_context(local_engine(session.request.server or image_engine(session)))
     session.request = replace(session.request, server=program)
     return program
 
 
-def local_modules(spec: ClusterSpec) -> tuple[Module, ...]:
-    """Return the modules of `cluster.yml` that this machine has, with their paths here.
+def in_chart_pod(session: Session) -> bool:
+    """Whether this run is in the pod of the reconciler, or of one of its jobs."""
+    return "KUBERNETES_SERVICE_HOST" in os.environ and session.environment.path.is_relative_to(CHART_MOUNT)
+
+
+def image_engine(session: Session) -> Path | None:
+    """In a pod of the chart, fetch the server of the servers' image for this session. Warns if that fails."""
+    if not in_chart_pod(session):
+        return None
+    from shardwright.platforms.kubernetes.control.image_engine import fetch_engine  # hosts don't need these imports
+    from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+    from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
+
+    pods, spec = session.platform, session.environment.spec
+    if not isinstance(pods, KubernetesPlatform):
+        return None
+    directory = Path(session.resources.enter_context(TemporaryDirectory(prefix="shardwright-")))
+    template = pods.pod_template(set_name(spec.name, declared_seats(spec)[0].shard))
+    try:
+        with reporting(session.progress, "copy the engine of the servers' image"):
+            fetch_engine(pods.api, pods.clock, spec, template, directory)
+    except ApplyError as error:  # the bundled engine may do
+        session.warn(f"{error.message} [{error.code}]\n  hint: {error.hint}")
+        return None
+    if (server := _server_in(directory)) is None:
+        session.warn("the server of the servers' image does not run outside it [local-engine-failed]")
+    return server
+
+
+def _server_in(copy: Path) -> Path | None:
+    """The server in a copy of an image's engine, if it runs here. A script that starts another program does not."""
+    return next((server for server in copy.glob("bin/*-server") if engine_of_program(server)), None)
+
+
+def local_modules(spec: ClusterSpec, program: Path) -> tuple[Module, ...]:
+    """Return the modules of `cluster.yml` that this machine has for the server `program`, with their paths here.
 
     A backup names its modules, too. But a file that somebody else may have written must not choose code to run.
     """
-    return tuple(replace(module, path=module.local) for module in spec.modules if os.path.isfile(module.local))
+    modules = []
+    for module in spec.modules:
+        of_image = f"{program.parent.parent}/modules{module.path}"
+        path = of_image if os.path.isfile(of_image) else module.local
+        if os.path.isfile(path):
+            modules.append(replace(module, path=path, local=path))
+    return tuple(modules)
 
 
 def engine_of_program(program: Path) -> tuple[str, Version] | None:

@@ -6,6 +6,7 @@ They only write files. The jobs run on a machine that is not a host of the clust
 from __future__ import annotations
 
 import getpass
+import json
 import os
 import sys
 from collections.abc import Iterator, Mapping
@@ -109,6 +110,18 @@ def cron_job_files(environment: Environment, image: str) -> dict[str, str]:
         "namespace": pods.namespace if pods else "",
     }
     there["security"] = pod_security(pods.security) if pods else pod_security()
+    there["engine"] = None
+    if pods is not None and pods.image:
+        from shardwright.platforms.kubernetes.trial_pod import copy_command  # hosts don't need its imports
+
+        # If the copy fails, the drill uses the bundled engine.
+        command = ["sh", "-c", '"$@" || true', "sh", *copy_command(environment.spec, "/shardwright-engine")]
+        there["engine"] = {
+            "image": pods.image,
+            "pull_policy": pods.pull_policy,
+            "pull_secrets": dict(pods.pod).get("imagePullSecrets", ""),
+            "command": json.dumps(command),
+        }
     return {
         f"cronjob-{job['cluster']}-{job['job']}.yaml": render("kubernetes/backup-cron-job.yaml.j2", {**job, **there})
         for job in _jobs(environment, Path(os.path.relpath(environment.path)))

@@ -177,7 +177,7 @@ def _throw_away_cluster(program: Path, environment: Environment) -> Iterator[Env
     engine = engine_of_program(program)
     product = engine[0] if engine is not None else "valkey"  # if it does not run, its start says why
     text = SPEC.format(name=environment.spec.name, engine=product, shards=len(ports), address=ADDRESS, ports=named)
-    spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec))
+    spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec, program))
     with (
         TemporaryDirectory(prefix="shardwright-") as directory,
         throw_away_servers(program, ports, Secret(password), Path(directory), RealClock(), spec.modules),

@@ -68,7 +68,7 @@ from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
     from shardwright.app.site import Power
-    from shardwright.platforms.hosts.control.seed_files import SeedFiles
+    from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
     from shardwright.platforms.survey_script import DiskVerb
 
 SUPPLIABLE = frozenset(
@@ -473,11 +473,11 @@ class HostSite(RunHosts):
 
         return {host.spec.name: resources_of(*host.seen) for host in self.included if host.seen is not None}
 
-    def seed_files(self) -> SeedFiles:
+    def seed_files(self) -> HostSeedFiles:
         """See `Site.seed_files`."""
-        from shardwright.platforms.hosts.control.seed_files import SeedFiles  # only restores need its imports
+        from shardwright.platforms.hosts.control.seed_files import HostSeedFiles  # only restores need its imports
 
-        return SeedFiles(self.access, self.included, self._shell.upload, self.session.require_lock)
+        return HostSeedFiles(self.access, self.included, self._shell.upload, self.session.require_lock)
 
     def restore_records(self) -> Sequence[str]:
         """See `Site.restore_records`."""

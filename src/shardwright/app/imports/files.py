@@ -180,7 +180,8 @@ class _FileImport(Job[ImportStep]):
 
     def _load(self, loadable: LoadableFile) -> None:
         self._server.close()
-        self._source = self._server.enter_context(loadable.loaded(local_modules(self._session.environment.spec)))
+        modules = local_modules(self._session.environment.spec, loadable.program)
+        self._source = self._server.enter_context(loadable.loaded(modules))
 
     def _copy(self) -> None:
         replaces = HazardKind.OVERWRITES_KEYS in self._session.request.allow

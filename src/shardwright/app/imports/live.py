@@ -21,7 +21,7 @@ from shardwright.app.imports.cut_over_requests import CutOverRequests, request_c
 from shardwright.app.imports.first_copy import PROVED, FirstCopy, require_other_servers
 from shardwright.app.imports.live_source import lift_command, open_source
 from shardwright.app.imports.meter import Meter
-from shardwright.app.imports.program import MISSING, Programs, how_to_get
+from shardwright.app.imports.program import MISSING, Programs
 from shardwright.app.imports.steps import (
     CatchUp,
     CompareKeys,
@@ -273,7 +273,8 @@ class _LiveImport(Job[ImportStep]):
     def _plan_copy(self) -> Plan[ImportStep]:
         """Start the relays, and check what they hold."""
         session, shards = self._session, self._shards
-        program, modules = _relay_program(session, self._programs, shards), local_modules(session.environment.spec)
+        program = _relay_program(session, self._programs, shards)
+        modules = local_modules(session.environment.spec, program)
         primaries = count(len(shards), "primary", "primaries")
         with self._meter.planning(f"replicate {primaries} of {self._url} to this machine"):
             relay_of = partial(Relay, self._source.access, program=program, modules=modules)
@@ -322,11 +323,11 @@ def _relay_program(session: Session, programs: Programs, shards: Sequence[Source
     product, version = max(engines, key=lambda engine: (format_of(*engine), engine[1]))
     is_common = product == "redis" and version.series <= _LAST_COMMON
     what = f"the source ({product} {version})"
-    program = programs.reader_of(format_of(product, version), what, "" if is_common else product)
+    program = programs.reader_of(format_of(product, version), what, "" if is_common else product, (product, version))
     here = engine_of_program(program)
     if here is not None and here[0] == product and here[1].series < version.series:
         text = f"the source is {product} {version}, and may use commands that {program} ({here[1]}) does not know"
-        raise PlanError(MISSING, text, hint=how_to_get(product))
+        raise PlanError(MISSING, text, hint=programs.how_to_get(product))
     hazards = local_hazards(sum(number(shard.info, "used_memory") for shard in shards), available_memory())
     if refusal := missing_consent(tuple(hazards), session.request.allow, "replicating the source"):
         raise refusal

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from shardwright.app.imports.program import MISSING, Programs, how_to_get
+from shardwright.app.imports.program import MISSING, Programs
 from shardwright.app.session import Session
 from shardwright.backups.control.snapshot_server import SEAT, available_memory, loaded_snapshot
 from shardwright.backups.restore_hazards import local_hazards
@@ -57,7 +57,7 @@ class LoadableFile:
     def _refusal(self, reason: str) -> PlanError:
         if self.lacking is not None:
             text = f"{self.lacking.message}. The bundled engine has tried it, and says: {reason}"
-            return PlanError(MISSING, text, hint=how_to_get("redis"))
+            return PlanError(MISSING, text, hint=self.lacking.hint)
         text = f"{self.file.path} can't be loaded; the engine on this machine says: {reason}"
         hint = "if it is damaged or cut off, copy it again. Or name the engine that wrote it: --data server=FILE"
         return unreadable(text, hint)

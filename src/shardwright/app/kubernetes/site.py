@@ -52,6 +52,7 @@ from shardwright.spec.model import ClusterSpec
 if TYPE_CHECKING:
     from shardwright.app.site import Healing, Power
     from shardwright.platforms.hosts.control.connections import Connections
+    from shardwright.platforms.seed_files import SeedFiles
     from shardwright.platforms.survey_script import DiskVerb
 
 
@@ -294,9 +295,13 @@ class PodSite:
         """Empty: it is not known yet where pods will run."""
         return {}
 
-    def seed_files(self) -> None:
-        """None: shardwright writes no files to volumes."""
-        return
+    def seed_files(self) -> SeedFiles | None:
+        """See `Site.seed_files`."""
+        from shardwright.platforms.kubernetes.control import seed_files  # only restores need it
+
+        if not seed_files.can_enter_pods(self.platform.api, self.platform.spec.name):
+            return None
+        return seed_files.PodSeedFiles(self.platform, self.session.mode.servers.nodes, self.session.require_lock)
 
     def restore_records(self) -> list[str]:
         """See `Site.restore_records`. They are on the volume claims."""

@@ -13,7 +13,7 @@ from shardwright.app.restore.all_keys import AllKeys, shards_to_fill
 from shardwright.app.restore.earlier_rebuild import new_record, read_record, write_record
 from shardwright.app.restore.key_restore import RestoreStep
 from shardwright.app.restore.preflight import require_fit, require_indexes
-from shardwright.app.restore.seed_boot import SeedBoot, obstacle, way
+from shardwright.app.restore.seed_boot import NO_FILES, SeedBoot, way
 from shardwright.app.restore.source import check_deferred, omissions
 from shardwright.app.session import Session
 from shardwright.app.unfinished_restore import accepts
@@ -50,7 +50,7 @@ def fill(session: Session, wanted: Environment, source: SetReader) -> None:
     session.find_servers()
     with session.context() as context:
         clients_may_write = accepts(context.transport, session.mode.servers.nodes, spec.security.login, SECONDS)
-        restored = None if clients_may_write else _restore(session, context, wanted, source)
+        restored = None if clients_may_write else _restore(session, context, source)
     if restored is None and _is_older_data(session):
         text = f"the volumes of {spec.name} had keys from before, so {backup.name} was not restored"
         hint = "if you want the backup instead, remove the cluster, and empty its volumes"
@@ -64,10 +64,10 @@ def fill(session: Session, wanted: Environment, source: SetReader) -> None:
     session.found += (Finding("restored", Severity.INFO, spec.name, text), *omissions(source, spec))
 
 
-def _restore(session: Session, context: RunContext, wanted: Environment, source: SetReader) -> RestoredKeys | None:
+def _restore(session: Session, context: RunContext, source: SetReader) -> RestoredKeys | None:
     """Restore by a seed boot, or else copy the keys. Return None if an earlier run has restored everything."""
     files, form = session.site.seed_files(), partial(_form, session)
-    result = SeedBoot(session, context, source, files, form).run() if files else obstacle(wanted, source)
+    result = SeedBoot(session, context, source, files, form).run() if files else NO_FILES
     if isinstance(result, RestoredKeys):
         return replace(result, unproved=source.backup.slots_remark)
     # A seed boot is impossible, and `result` says why.
@@ -101,8 +101,8 @@ class _KeysOfRebuild(AllKeys):
     def carry_out(self, phase: Phase[RestoreStep], progress: PhaseProgress) -> None:
         if phase.name != _OLD_RECORD:
             super().carry_out(phase, progress)
-        elif files := self.session.site.seed_files():
-            files.write_record(self.session.mode.servers.nodes, "")  # it may be that of data that was lost
+        elif self.session.environment.spec.kubernetes is None:
+            self.session.site.write_restore_record("")  # it may be that of data that was lost
         else:  # a record without shards says that any keys are from this restore
             write_record(self.session, replace(new_record(self.source.backup), shards=()))
 

@@ -112,7 +112,7 @@ def loaded(
     session: Session, source: SetReader, snapshot: ShardSnapshot, program: Path, context: RunContext
 ) -> Iterator[Transport]:
     """Provide a throw-away server with a snapshot, and report the step."""
-    modules = local_modules(session.environment.spec)
+    modules = local_modules(session.environment.spec, program)
     with (
         reporting(context.progress, str(step_of(snapshot))),
         source.plain(snapshot.file) as file,

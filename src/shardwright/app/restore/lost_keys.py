@@ -139,7 +139,8 @@ def _shards_with_keys(session: Session, source: SetReader, slots: SlotSet) -> li
     found = []
     for snapshot in source.backup.shards:
         if wanted := snapshot.slots & slots:
-            program, modules = keep_local_engine(session), local_modules(session.environment.spec)
+            program = keep_local_engine(session)
+            modules = local_modules(session.environment.spec, program)
             with source.plain(snapshot.file) as file, loaded_snapshot(program, file, modules) as reader:
                 if any(slot_of(row[0]) in wanted for _, rows in read_keys(reader, values=False) for row in rows):
                     found.append(snapshot.shard)

@@ -73,7 +73,8 @@ def trial_loads(
 ) -> Generator[tuple[ShardSnapshot, Transport], None, None]:
     """Yield each snapshot while a throw-away server has it. For errors, see `require_copyable`."""
     spec = session.environment.spec
-    program, modules = keep_local_engine(session), local_modules(spec)
+    program = keep_local_engine(session)
+    modules = local_modules(spec, program)
     with reporting(session.progress, "try the snapshots on this machine"):
         for snapshot in snapshots:
             try:

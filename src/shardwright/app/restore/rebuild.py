@@ -20,7 +20,7 @@ from shardwright.app.restore.keys import require_room
 from shardwright.app.restore.lost_export import give_up_lost_export
 from shardwright.app.restore.planned_servers import Hosts, planned_rooms, planned_shards, planned_targets
 from shardwright.app.restore.preflight import require_copyable, require_fit
-from shardwright.app.restore.seed_boot import memory_obstacle, obstacle, way
+from shardwright.app.restore.seed_boot import NO_FILES, memory_obstacle, obstacle, way
 from shardwright.app.restore.seed_transfer import likely_readers, route
 from shardwright.app.restore.seeds import seeds_of
 from shardwright.app.restore.source import check_deferred, expiry_notes, open_backup
@@ -29,6 +29,7 @@ from shardwright.app.unfinished_restore import accepts, closed
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.platforms.seed_files import SeedFiles
 from shardwright.server import restore_access
 
 
@@ -130,9 +131,10 @@ class _Rebuild(Deploy):
         """
         session, wanted, source, snapshots = self.session, self.wanted, self.source, self.source.backup.shards
         targets, rooms = planned_targets(wanted, hosts), planned_rooms(wanted, hosts)
-        why = obstacle(wanted, source, targets[0].versions)
+        files = session.site.seed_files()
+        why = obstacle(wanted, source, targets[0].versions) if files else NO_FILES
         why = why or memory_obstacle(wanted, snapshots, rooms, session.request.allow)
-        transfer = self._check_snapshots(seeded=not why)
+        transfer = self._check_snapshots(None if why else files)
         require_fit(source, snapshots, targets)
         if why:
             # A seed boot is impossible, so the keys must pass through this machine.
@@ -140,17 +142,16 @@ class _Rebuild(Deploy):
             require_copyable(session, source, snapshots, targets)
         return f"{way(why)}; {transfer}" if transfer else way(why)
 
-    def _check_snapshots(self, *, seeded: bool) -> str:
+    def _check_snapshots(self, files: SeedFiles | None) -> str:
         """Check the snapshots that this machine will read anyway. Return which way those of a seed boot would go."""
         session, source, snapshots = self.session, self.source, self.source.backup.shards
-        files = session.site.seed_files() if seeded else None
         if files is None:
             check_deferred(source, snapshots, session.progress)
             return ""
         seeds = seeds_of(self.wanted, session.request.primary).choose(snapshots)
         readers = likely_readers(source, files, seeds)
         check_deferred(source, (seeds[seat] for seat in seeds if seat not in readers), session.progress)
-        return route(source, seeds, readers, done=False)
+        return route(source, files, seeds, readers, done=False)
 
     @property
     def opening(self) -> Environment:

@@ -1,8 +1,8 @@
-"""`SeedBoot`: a restore in which the servers of a new deployment on hosts load the snapshots themselves.
+"""`SeedBoot`: a restore in which the servers of a new deployment load the snapshots themselves.
 
 Each snapshot goes to one server, its seed. In a cluster, the seeds meet with the slots of the backup; otherwise, the only
 seed is the primary. An ordinary plan then gives them the shape of `cluster.yml`. Until the result is proved, marks on the
-hosts say that all data comes from this restore. A run that finds them empties the servers and starts again, so there is
+disks say that all data comes from this restore. A run that finds them empties the servers and starts again, so there is
 only one way to the proof.
 """
 
@@ -16,7 +16,7 @@ from itertools import chain, islice
 from shardwright.app.backup.data_access import note_keeper, unfinished_restore
 from shardwright.app.environment import Environment
 from shardwright.app.restore import keys as restore
-from shardwright.app.restore.earlier_rebuild import new_record, read_record
+from shardwright.app.restore.earlier_rebuild import new_record, read_record, write_record
 from shardwright.app.restore.seed_transfer import SeedTransfer, route
 from shardwright.app.restore.seeds import Seeds, Snapshots, seeds_of
 from shardwright.app.session import Session
@@ -37,17 +37,17 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.run_context import RunContext
-from shardwright.platforms.hosts.control.seed_files import SeedFiles
+from shardwright.platforms.seed_files import SeedFiles
 from shardwright.server.commands import END_RESTORE, begin_restore
 
+NO_FILES = "this user may not run commands in the pods (pods/exec)"
+"""The obstacle if a site has no `SeedFiles`."""
 _NOT_LOADED = ("data-damaged", "start-failed", "nodes-silent")
 """Codes of errors with which a server ends that can't load its snapshot."""
 
 
 def obstacle(environment: Environment, source: SetReader, version: Version | VersionRange | None = None) -> str:
     """Return why a seed boot is impossible; empty if nothing is known. `version`: that of the servers, if known."""
-    if environment.spec.kubernetes is not None:
-        return "the servers run in pods"
     if source.skipped:
         return "damaged shards are left out"
     seeds, backup = seeds_of(environment), source.backup
@@ -120,7 +120,7 @@ class SeedBoot:
                 files.unmark(nodes)
                 phase.ended = True  # the caller starts it again, and copies the keys
                 return result
-            files.write_record(nodes, new_record(self.source.backup).to_json())
+            write_record(self.session, new_record(self.source.backup))
             files.unmark(nodes)
             self._end()
         return result
@@ -196,14 +196,14 @@ class SeedBoot:
         faults = chain(proof.faults(shards, marked=True), missing_functions(shards, functions, transport))
         if first := list(islice(faults, 5)):
             raise failed(f"the restore is not complete: {'; '.join(first)}")
-        text = route(self.source, seeds, transfer.readers, done=True)
+        text = route(self.source, self.files, seeds, transfer.readers, done=True)
         self.session.found += (Finding("restored", Severity.INFO, self.session.environment.spec.name, text),)
         evicted = proof.watch.evicted().total()
         expired = max(0, proof.keys - keys - evicted)
         return RestoredKeys(proof.keys - expired, expired=expired, evicted=evicted)
 
     def _load(self, transfer: SeedTransfer) -> str:
-        """Make the seeds load their snapshots. If one can't, or lacks disk space, return why; all are empty then."""
+        """Make the seeds load their snapshots. If one can't, or lacks disk space, return why; all answer then."""
         seeds = transfer.seeds
         try:
             transfer.run()
@@ -216,11 +216,12 @@ class SeedBoot:
             with reporting(self.context.progress, "load the snapshots"):
                 self.files.restart(seeds, seeded=True)
                 self._seeds.await_all(self.context)
+                failures = self.files.keep_loaded(seeds)
         except ShardwrightError as error:
             supervisor, silent = self.context.supervisor, self._seeds.silent(self.context)
             if error.code not in _NOT_LOADED or not silent or not seeds.keys() >= set(silent):
                 raise
-            words = "; ".join(f"{seat}: {supervisor.last_words(seat)}" for seat in silent if supervisor)
+            failures = {seat: supervisor.last_words(seat) if supervisor else "" for seat in silent}
             self.files.restart(seeds, seeded=False)
-            return f"a server did not start with its snapshot ({words})"
-        return ""
+        words = "; ".join(f"{seat}: {last_words}" for seat, last_words in failures.items())
+        return f"a server did not start with its snapshot ({words})" if failures else ""

@@ -1,7 +1,7 @@
 """`SeedTransfer`: brings each snapshot to the disk of its seed. The hosts work side by side.
 
 A host that sees the backup reads it itself. Otherwise, and if that fails, this machine streams the snapshot over ssh. Either
-way, the host compares size and checksum of what is on its disk before the server may load it.
+way, the host compares size and checksum of what is on its disk before the server may load it. Pods always get a stream.
 """
 
 from __future__ import annotations
@@ -26,8 +26,9 @@ from shardwright.model.wording import count, listed, size
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.control.parallel import run_parallel
-from shardwright.platforms.hosts.control.seed_files import DIFFERS, SeedFiles
+from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
 from shardwright.platforms.hosts.control.shared_backup import UNREADABLE, SharedBackup, unusable
+from shardwright.platforms.seed_files import DIFFERS, SeedFiles
 from shardwright.waiting import Wait
 
 STALL_SECONDS = 60.0
@@ -47,6 +48,8 @@ def why_streamed(source: SetReader) -> str:
 
 def likely_readers(source: SetReader, files: SeedFiles, seeds: Snapshots) -> list[Seat]:
     """Return the seeds whose hosts can open their snapshots, or will get a mount that may have them. Changes nothing."""
+    if not isinstance(files, HostSeedFiles):
+        return []
     shared = _shared(source, files)
 
     def reads(seat: Seat) -> bool:
@@ -61,10 +64,12 @@ def likely_readers(source: SetReader, files: SeedFiles, seeds: Snapshots) -> lis
     return [seat for group in hosts for seat in group]
 
 
-def route(source: SetReader, seeds: Snapshots, readers: Sequence[Seat], *, done: bool) -> str:
+def route(source: SetReader, files: SeedFiles, seeds: Snapshots, readers: Sequence[Seat], *, done: bool) -> str:
     """Return which way the snapshots go, or went, in words. `readers`: the seeds whose hosts read them."""
     streamed = [seat for seat in seeds if seat not in readers]
     read, send = ("read", "sent") if done else ("would read", "would send")
+    if not isinstance(files, HostSeedFiles):
+        return f"this machine {send} {_amount(seeds, streamed)} to the pods"
     parts = [f"the hosts {read} {_amount(seeds, readers)} themselves"] if readers else []
     if streamed:
         why = why_streamed(source) or f"{listed(dict.fromkeys(seat.host for seat in streamed))} can't read the backup"
@@ -118,7 +123,7 @@ class SeedTransfer:
         try:
             for seat in seats:
                 self._require_running()
-                if self._read_on_host(seat):
+                if isinstance(self.files, HostSeedFiles) and self._read_on_host(self.files, seat):
                     self.readers.append(seat)
                 else:
                     self._stream(seat)
@@ -128,18 +133,18 @@ class SeedTransfer:
             self._clock.stop()
             raise
 
-    def _read_on_host(self, seat: Seat) -> bool:
+    def _read_on_host(self, files: HostSeedFiles, seat: Seat) -> bool:
         """Let the host copy the snapshot, and check it. Return False if it can't."""
         if why_streamed(self.source) or seat.host in self.faults:
             return False
-        host, snapshot = self.files.host_of(seat).spec, self.seeds[seat]
-        shared = _shared(self.source, self.files)
+        host, snapshot = files.host_of(seat).spec, self.seeds[seat]
+        shared = _shared(self.source, files)
         try:
             if not (folder := shared.find(host, snapshot)):
                 return False
             path = f"{folder}/{snapshot.file}"
             with reporting(self.context.progress, f"read {snapshot.shard} on {seat} ({size(snapshot.size)})") as phase:
-                self._copy(shared, folder, seat, phase)
+                self._copy(files, shared, folder, seat, phase)
                 if not self._is_accepted(seat, path):
                     raise unusable(host, path, "its checksum is not that of the manifest", "backup-damaged")
         except ObservationError as error:
@@ -150,9 +155,9 @@ class SeedTransfer:
             return False
         return True
 
-    def _copy(self, shared: SharedBackup, folder: str, seat: Seat, phase: PhaseProgress) -> None:
-        host, snapshot = self.files.host_of(seat), self.seeds[seat]
-        place = host.spec, host.blueprint_and_state[0], self.files.instance_of(seat)
+    def _copy(self, files: HostSeedFiles, shared: SharedBackup, folder: str, seat: Seat, phase: PhaseProgress) -> None:
+        host, snapshot = files.host_of(seat), self.seeds[seat]
+        place = host.spec, host.blueprint_and_state[0], files.instance_of(seat)
         burst = max(1.0, self._limit.share(BURST_SECONDS, len(_by_host(list(self.seeds)))))
         wait, copied = Wait(self._clock, STALL_SECONDS, pause=0.0), 0
         for _ in wait:
@@ -209,15 +214,15 @@ class SeedTransfer:
 
     def _require_running(self) -> None:
         self._clock.sleep(0)  # see `StoppableClock`
-        self.files.require_lock()
+        self.context.require_lock()
 
 
-def _shared(source: SetReader, files: SeedFiles) -> SharedBackup:
+def _shared(source: SetReader, files: HostSeedFiles) -> SharedBackup:
     return SharedBackup(files.access.spec, files.access.shell, source.files, source.resolved)
 
 
 def _by_host(seats: Sequence[Seat]) -> list[list[Seat]]:
-    """A host gets one snapshot at a time."""
+    """A host or node gets one snapshot at a time."""
     hosts = dict.fromkeys(seat.host for seat in seats)
     return [[seat for seat in seats if seat.host == host] for host in hosts]
 

@@ -21,7 +21,7 @@ from shardwright.modes.sentinel.control import seeds as sentinel_seeds
 from shardwright.modes.sentinel.mode import SentinelMode
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology as SentinelTopology
-from shardwright.platforms.hosts.control.seed_files import SeedFiles
+from shardwright.platforms.seed_files import SeedFiles
 from shardwright.server.commands import FLUSH_FUNCTIONS
 from shardwright.server.replies import number
 

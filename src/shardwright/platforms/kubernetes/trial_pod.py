@@ -1,21 +1,25 @@
-"""The pod that tries the modules before the members get them. Pure."""
+"""Pods like those of the servers, without data: one tries the modules, and one gives a copy of the engine. Pure."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
+from copy import deepcopy
 from typing import Any
 
 from shardwright.engines import engine_of
 from shardwright.model.process import SERVER
+from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY
 from shardwright.platforms.module_trial import trial_script
+from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec
 from shardwright.spec.yaml_lines import read_yaml
 
 TRIAL = "shardwright/module-trial"
 """The label of the trial pod. It lacks the labels by which Services and deploys find members."""
 LOADED = "modules loaded"
-_OUR_VOLUMES = ("config", "secret", "tls", "sidecars")
+_OUR_VOLUMES = ("config", "secret", "tls", "sidecars", "data")
 _OUR_CONTAINERS = ("hosts", "sentinel")
 _NOT_FOR_TRIAL = ("startupProbe", "livenessProbe", "readinessProbe", "lifecycle", "ports")
 
@@ -32,14 +36,47 @@ def trial_set(spec: ClusterSpec, stateful_set: str) -> dict[str, Any]:
     deploy has no right to create pods directly.
     """
     whole: Any = read_yaml(stateful_set, spec=False).data
-    template = whole["spec"]["template"]
-    pod, own = template["spec"], {TRIAL: spec.name}
+    script = trial_script(f"{engine_of(spec.engine.product.value).product}-server", spec.modules)
+    # The container ends after the trial, with the result as its termination message.
+    wrapper = f'{{ mkdir -p /tmp/trial && sh -c "$1" sh /tmp/trial && echo {LOADED}; }} >/dev/termination-log 2>&1'
+    fields = {
+        "command": ["sh", "-c", wrapper, "sh", script.replace("$", "$$")],
+        "terminationMessagePath": "/dev/termination-log",
+    }
+    return _single_set(spec, trial_name(spec), whole["spec"]["template"], fields)
+
+
+def waiting_set(spec: ClusterSpec, name: str, template: Mapping[str, Any], architecture: str) -> dict[str, Any]:
+    """Like `trial_set`, with a small pod that only waits, on a node of this architecture."""
+    fields = {
+        "command": ["sh", "-c", "trap exit TERM; while :; do sleep 3600 & wait; done"],
+        "resources": json.loads(pods_of(spec).sidecar_resources),
+    }
+    manifest = _single_set(spec, name, template, fields)
+    manifest["spec"]["template"]["spec"].setdefault("nodeSelector", {})["kubernetes.io/arch"] = architecture
+    return manifest
+
+
+def copy_command(spec: ClusterSpec, directory: str) -> list[str]:
+    """The command that copies the engine to `directory`, in a container with the servers' image."""
+    product, modules = engine_of(spec.engine.product.value).product, (module.path for module in spec.modules)
+    return ["sh", "-c", render("kubernetes/copy-engine.sh", {}), "sh", directory, product, *modules]
+
+
+def _single_set(
+    spec: ClusterSpec, set_name: str, template: Mapping[str, Any], fields: Mapping[str, Any]
+) -> dict[str, Any]:
+    """`fields` replace those of the server's container."""
+    pod, own = deepcopy(template["spec"]), {TRIAL: spec.name}
+    server = next(one for one in pod["containers"] if one["name"] == SERVER)
+    container = {name: value for name, value in server.items() if name not in _NOT_FOR_TRIAL}
+    container["volumeMounts"] = [mount for mount in server["volumeMounts"] if mount["mountPath"] != "/etc/hosts"]
     members = (INSTANCE, MANAGED_BY, "shardwright/shard")
     labels = {name: value for name, value in template["metadata"]["labels"].items() if name not in members}
     volumes = [volume for volume in pod["volumes"] if volume["name"] not in _OUR_VOLUMES]
-    empty = [{"name": name, "emptyDir": {}} for name in (*_OUR_VOLUMES, "data")]
+    empty = [{"name": name, "emptyDir": {}} for name in _OUR_VOLUMES]
     pod |= {
-        "containers": [_trial_container(spec, next(one for one in pod["containers"] if one["name"] == SERVER))],
+        "containers": [{**container, **fields}],
         "initContainers": [one for one in pod.get("initContainers", ()) if one["name"] not in _OUR_CONTAINERS],
         "volumes": [*volumes, *empty],
         "terminationGracePeriodSeconds": 1,
@@ -49,24 +86,12 @@ def trial_set(spec: ClusterSpec, stateful_set: str) -> dict[str, Any]:
     return {
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
-        "metadata": {"name": trial_name(spec), "labels": labels | own},
+        "metadata": {"name": set_name, "labels": labels | own},
         "spec": {
-            "serviceName": trial_name(spec),
+            "serviceName": set_name,
             "selector": {"matchLabels": own},
             "template": {"metadata": template["metadata"] | {"labels": labels | own}, "spec": pod},
         },
-    }
-
-
-def _trial_container(spec: ClusterSpec, server: Mapping[str, Any]) -> dict[str, Any]:
-    """It ends after the trial, with the result as its termination message."""
-    script = trial_script(f"{engine_of(spec.engine.product.value).product}-server", spec.modules)
-    wrapper = f'{{ mkdir -p /tmp/trial && sh -c "$1" sh /tmp/trial && echo {LOADED}; }} >/dev/termination-log 2>&1'
-    container = {name: value for name, value in server.items() if name not in _NOT_FOR_TRIAL}
-    return container | {
-        "command": ["sh", "-c", wrapper, "sh", script.replace("$", "$$")],
-        "volumeMounts": [mount for mount in server["volumeMounts"] if mount["mountPath"] != "/etc/hosts"],
-        "terminationMessagePath": "/dev/termination-log",
     }
 
 

@@ -129,7 +129,7 @@ def repository_scripts(family: str) -> tuple[str, str]:
 
 def seed_library(blueprint: Blueprint) -> str:
     """The shell functions of `Seed`."""
-    return _with_user(blueprint, "seed.sh")
+    return render("sh/seed.sh", {}) + _with_user(blueprint, "seed.sh")
 
 
 def marks_library(blueprint: Blueprint) -> str:

@@ -1,4 +1,4 @@
-"""`SeedFiles`: puts snapshots into the data directories of servers, and restarts the servers so that they load them.
+"""`HostSeedFiles`: the `SeedFiles` of hosts.
 
 It changes only directories that it has marked before; see `scripts/seed.sh`. Servers start through the guard, as always.
 """
@@ -21,12 +21,8 @@ from shardwright.platforms.hosts.control.host_access import HostAccess, HostInsp
 from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import change_error
 from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.seed_files import STALL_SECONDS
 from shardwright.ports import RequireLock, Upload
-
-STALL_SECONDS = 120.0
-"""Time limit for each part of a snapshot."""
-DIFFERS = "restore-failed"
-"""The code for a snapshot that has not arrived as it should be."""
 
 
 class Seeding(StrEnum):
@@ -36,7 +32,7 @@ class Seeding(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class SeedFiles:
+class HostSeedFiles:
     """The data directories on `hosts`. All methods raise `ShardwrightError` if a host or a change there fails."""
 
     access: HostAccess
@@ -61,11 +57,11 @@ class SeedFiles:
         return bool(seats)
 
     def mark(self, seats: Collection[Seat]) -> None:
-        """Note that all data of these servers comes from a restore. They must have none yet."""
+        """See `SeedFiles.mark`."""
         self._each(seats, lambda _, there: [_call("mark {} for the restore", "seed_mark", i) for i in there])
 
     def unmark(self, seats: Collection[Seat]) -> None:
-        """Remove these notes. From then on, the data is not replaced again."""
+        """See `SeedFiles.unmark`."""
         stale = () if self.access.spec.persistence.save else ("dump.rdb",)
         self._each(seats, lambda _, there: [_call("unmark {}", "seed_unmark", i, *stale) for i in there])
 
@@ -92,7 +88,7 @@ class SeedFiles:
         return next(i for i in self.host_of(seat).blueprint_and_state[0].servers if i.seat == seat)
 
     def send(self, seat: Seat, parts: Iterable[bytes]) -> None:
-        """Stream a snapshot to the server's disk. It counts only after `accept`."""
+        """See `SeedFiles.send`."""
         self.require_lock()
         host, instance = self.host_of(seat), self.instance_of(seat)
         script = f"{seed_library(host.blueprint_and_state[0])}\n{_line('seed_receive', instance)}"
@@ -103,17 +99,14 @@ class SeedFiles:
             raise change_error(host.spec, failure)
 
     def accept(self, seat: Seat, change: str, size: int, sha256: str) -> None:
-        """Check the snapshot that has arrived, so that `restart` may use it. Raises `DIFFERS` if it is another.
-
-        `change` says how it has come, for the report. The server's name follows it.
-        """
+        """See `SeedFiles.accept`."""
         instance = self.instance_of(seat)
         action = Seed(("seed_accept", instance.data, instance.config, str(size), sha256), size, foreseen=True)
         changes = [Change(Seeding.FILES, f"{change} {instance.name}", action)]
         self.access.carry_out(self.host_of(seat), changes, self.require_lock, lock_wait=0)
 
     def restart(self, seats: Collection[Seat], *, seeded: bool) -> None:
-        """Restart the servers with the snapshots that were sent if `seeded`; otherwise, without data."""
+        """See `SeedFiles.restart`."""
 
         def changes(host: HostInspection, there: tuple[Instance, ...]) -> list[Change]:
             return [
@@ -123,6 +116,10 @@ class SeedFiles:
             ]
 
         self._each(seats, changes)
+
+    def keep_loaded(self, seats: Collection[Seat]) -> dict[Seat, str]:  # noqa: ARG002 - as in `SeedFiles`
+        """Empty: a server that can't load its snapshot stays down."""
+        return {}
 
     def _each(
         self, seats: Collection[Seat], changes: Callable[[HostInspection, tuple[Instance, ...]], Sequence[Change]]

@@ -13,12 +13,13 @@ from __future__ import annotations
 
 import errno
 import http.client
+import io
 import socket
 import ssl
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
-from typing import cast
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from typing import Any, cast
 from urllib.parse import urlencode, urlsplit
 
 import websocket
@@ -26,7 +27,7 @@ import websocket
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.control.api import MANAGER, Api
+from shardwright.platforms.kubernetes.control.api import MANAGER, SECONDS, Api
 from shardwright.platforms.kubernetes.control.connection import Connections
 from shardwright.platforms.kubernetes.control.kubeconfig import Login
 from shardwright.platforms.kubernetes.control.replies import Reply
@@ -35,6 +36,11 @@ _DATA, _ERROR = 0, 1
 _INPUT, _OUTPUT = 0, 1
 _LONGEST_OUTPUT = 2**20
 _PIECE = 65_536
+_DENIALS = (http.client.BAD_REQUEST, http.client.FORBIDDEN, http.client.UNPROCESSABLE_ENTITY)
+
+
+class StreamDenied(ConnectionError):
+    """The rights of the user, or an admission policy, forbid the stream."""
 
 
 class PodStreams:
@@ -87,6 +93,35 @@ class PodStreams:
                     printed += data
         return printed.decode("utf-8", "replace").splitlines()
 
+    def feed(self, pod: str, command: Sequence[str], parts: Iterable[bytes], seconds: float) -> list[str]:
+        """Run a command in the container of a server, with `parts` as its input. Returns the lines of its output.
+
+        The command does not see the end of its input. If it prints before that, it has failed, and gets no more.
+
+        Raises:
+            OSError: the connection failed, or the command has neither read nor ended for `seconds`.
+        """
+        with closing(self._exec(pod, command)) as channels:
+            for part in parts:
+                if complaint := _waiting_output(channels):
+                    return complaint.decode("utf-8", "replace").splitlines()
+                for start in range(0, len(part), _PIECE):
+                    channels.send(_INPUT, part[start : start + _PIECE], seconds)
+            output = io.BufferedReader(_Output(channels, seconds)).read(_LONGEST_OUTPUT)
+        return output.decode("utf-8", "replace").splitlines()
+
+    @contextmanager
+    def reading(self, pod: str, text: str, seconds: float) -> Iterator[io.BufferedIOBase]:
+        """Like `script`, for an output of any size, which must show its own end. `seconds` is the limit of each read."""
+        with closing(self._exec(pod, ("sh",))) as channels:
+            # The shell stays, because some runtimes drop the last output of a command that has ended.
+            channels.send(_INPUT, f"{{ {text}\n}} </dev/null 2>&1\n".encode(), seconds)
+            yield io.BufferedReader(_Output(channels, seconds))
+
+    def _exec(self, pod: str, command: Sequence[str]) -> _Channels:
+        query = urlencode({"container": SERVER, "stdin": "true", "stdout": "true", "command": command}, doseq=True)
+        return self._open(f"{self._api.path('Pod', pod, 'exec')}?{query}", SECONDS)
+
     def _open(self, path: str, timeout: float) -> _Channels:
         login = self._api.current_login()
         try:
@@ -94,6 +129,37 @@ class PodStreams:
         except PermissionError:
             self._api.log_in_again(login)
             return _Channels(self._api.connections, self._api.login, path, timeout)
+
+
+def _waiting_output(channels: _Channels) -> bytes:
+    """What a command has printed by now."""
+    output = b""
+    with suppress(BlockingIOError):
+        while len(output) < _LONGEST_OUTPUT and (message := channels.receive(None, waits=False)):
+            channel, data = message
+            if channel == _OUTPUT:
+                output += data
+    return output
+
+
+class _Output(io.RawIOBase):
+    """The output of a command, as a file."""
+
+    def __init__(self, channels: _Channels, seconds: float) -> None:
+        self._channels, self._seconds, self._data = channels, seconds, b""
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        deadline = time.monotonic() + self._seconds
+        while not self._data and (message := self._channels.receive(deadline)):
+            channel, data = message
+            if channel == _OUTPUT:
+                self._data = data
+        count = min(len(buffer), len(self._data))
+        buffer[:count], self._data = self._data[:count], self._data[count:]
+        return count
 
 
 class ForwardedPort:
@@ -263,7 +329,11 @@ def _as_os_errors() -> Iterator[None]:
         raise TimeoutError("timed out") from None
     except websocket.WebSocketBadStatusException as error:
         reply = Reply(error.status_code, error.resp_body or b"", (error.resp_headers or {}).get("content-type", ""))
-        refusal = PermissionError if reply.code == http.client.UNAUTHORIZED else ConnectionError
+        refusal: type[OSError] = ConnectionError
+        if reply.code == http.client.UNAUTHORIZED:
+            refusal = PermissionError
+        elif reply.code in _DENIALS:
+            refusal = StreamDenied
         message = str(reply.status().get("message") or reply.description())
         raise refusal(f"can't connect to the pod: {message[:200]}") from None
     except websocket.WebSocketException as error:
