@@ -13,18 +13,18 @@ from tests.kit.releases import CACHE
 LAYERS = CACHE / "image-layers"
 
 
-def build_tool(archive: Path, *options: str) -> str:
+def build_tool(archive: Path, *options: str, program: Path = SHARDWRIGHT) -> str:
     """Write the archive. Returns the name of the image."""
-    words = [str(SHARDWRIGHT), "image", "tool", f"--out={archive}", f"--cache={LAYERS}", *options]
+    words = [str(program), "image", "tool", f"--out={archive}", f"--cache={LAYERS}", *options]
     done = subprocess.run(words, capture_output=True, text=True, timeout=600)
     assert done.returncode == 0, done.stderr
     return done.stdout.split()[0]
 
 
-def import_tool(lab: KubernetesLab, directory: Path, *options: str) -> str:
+def import_tool(lab: KubernetesLab, directory: Path, *options: str, program: Path = SHARDWRIGHT) -> str:
     """Build the image with these options, and send each node the layers that it lacks. Returns the name of the image."""
     whole, part = directory / "tool.tar", directory / "tool-part.tar"
-    name = build_tool(whole, *options)
+    name = build_tool(whole, *options, program=program)
     for node in lab.nodes:
         stored = node.exec("ctr", "--namespace=k8s.io", "content", "ls", "--quiet").stdout
         with tarfile.open(whole) as source, tarfile.open(part, "w") as target:
