@@ -1,6 +1,7 @@
 """A node with a kernel of its own (User-Mode Linux), so that its pods can mount NFS.
 
-It is slow. So it has a taint, and gets only the pods that ask for it with `ON_GUEST`. Their probes only connect.
+It is slow. So it has a taint, and gets only the pods that ask for it with `ON_GUEST`.
+With an older kernel, their probes only connect.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from tests.kit.kubernetes.lab import KubernetesLab
 from tests.kit.kubernetes.node import Node, filled
 from tests.kit.lab.common import LabError, run
 from tests.kit.lab.guest import Guest
+from tests.kit.lab.guest_kernel import guest_kernel
 
 NUMBER = 9
 ON_GUEST = f"  nodeSelector: {{kubernetes.io/hostname: n{NUMBER}}}\n  tolerations: [{{key: guest, operator: Exists}}]\n"
@@ -67,14 +69,21 @@ def guest_node(lab: KubernetesLab) -> Iterator[GuestNode]:
     with ExitStack() as stack:
         node = GuestNode(lab, stack)
         stack.callback(lab.kubectl, "delete", "node", node.name, "--ignore-not-found")
-        lab.kubectl("apply", "-f", "-", stdin=filled("guest-probes.yaml", {}))
+        if not guest_kernel().is_fast:
+            lab.kubectl("apply", "-f", "-", stdin=filled("guest-probes.yaml", {}))
         worker.start_containerd(node)
         route = ("route", "replace", node.network.pods_of(NUMBER), "via", node.address)
         run("ip", *route)
         for other in lab.nodes:
             run("ip", "-n", other.namespace, *route)
             node.exec("ip", "route", "add", node.network.pods_of(other.number), "via", other.address)
-        worker.start_agents(node, lab.kubeconfig.read_text())
+        # Newer guest kernels can't translate addresses. So another node does that, and must see the replies, too.
+        proxy = lab.nodes[0]
+        node.exec("ip", "route", "add", node.network.services, "via", proxy.address)
+        rule = f"POSTROUTING -t nat -s {node.network.pods_of(NUMBER)} -j MASQUERADE".split()
+        proxy.exec("iptables", "-A", *rule)
+        stack.callback(proxy.exec, "iptables", "-D", *rule)
+        worker.start_agents(node, lab.kubeconfig.read_text(), with_proxy=False)
         lab.wait_ready(node, "")
         lab.kubectl("taint", "node", node.name, "guest:NoSchedule")
         yield node

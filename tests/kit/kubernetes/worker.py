@@ -26,7 +26,7 @@ def import_image(node: Node, archive: Path) -> None:
     node.exec(*IMPORT, str(archive), timeout=300)
 
 
-def start_agents(node: Node, kubeconfig: str) -> None:
+def start_agents(node: Node, kubeconfig: str, *, with_proxy: bool = True) -> None:
     """Start the kubelet, which registers the node at the API server, and kube-proxy."""
     node.make_cgroups()
     (node.home / "kubeconfig").write_text(kubeconfig)
@@ -36,5 +36,6 @@ def start_agents(node: Node, kubeconfig: str) -> None:
     common = ("--kubeconfig=/run/node/kubeconfig", f"--hostname-override={node.name}")
     zone = f"--node-labels=topology.kubernetes.io/zone=z{node.number}"
     node.start("kubelet", *common, "--config=/run/node/kubelet.yaml", f"--node-ip={node.address}", zone)
-    proxy = (f"--cluster-cidr={node.network.pods}", "--proxy-mode=iptables", "--conntrack-max-per-core=0")
-    node.start("kube-proxy", *common, *proxy)
+    if with_proxy:
+        proxy = (f"--cluster-cidr={node.network.pods}", "--proxy-mode=iptables", "--conntrack-max-per-core=0")
+        node.start("kube-proxy", *common, *proxy)

@@ -12,20 +12,16 @@ import os
 import shutil
 import signal
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from functools import cache
 from pathlib import Path
 from typing import Protocol
 
 from tests.kit.lab.common import LabError, Unavailable, install_missing, run, wait_for
+from tests.kit.lab.guest_kernel import guest_kernel
 from tests.kit.lab.lab import LabHost
-from tests.kit.lab.root import ISOLATED
 
-TOOLS = {"linux.uml": "user-mode-linux", "modprobe": "kmod", "mount.nfs": "nfs-common"}
-WRONG_PROCESSOR = "ptrace set fp regs failed"
-"""The last words of Debian 12's User-Mode Linux on a Xeon with AMX, before it runs any program."""
+TOOLS = {"modprobe": "kmod", "mount.nfs": "nfs-common"}
 INIT = """\
 #!/bin/sh
 # Process 1 of the guest. Its writes go to a layer in memory, over the files of the machine.
@@ -33,7 +29,7 @@ export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C
 mount -t proc proc /proc
 mount -t tmpfs -o mode=755 tmpfs /mnt
 mkdir /mnt/upper /mnt/work /mnt/root
-insmod "/usr/lib/uml/modules/$(uname -r)/kernel/fs/overlayfs/overlay.ko"
+insmod "{modules}/$(uname -r)/kernel/fs/overlayfs/overlay.ko"
 mount -t overlay overlay -o lowerdir=/,upperdir=/mnt/upper,workdir=/mnt/work /mnt/root
 cd /mnt/root
 for place in proc sys dev run tmp jobs machine; do mkdir -p $place; done
@@ -43,7 +39,7 @@ mount -t devtmpfs dev dev
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=1777 tmpfs tmp
 mount -t hostfs none jobs -o {jobs}
-ln -sfn /usr/lib/uml/modules usr/lib/modules
+ln -sfn {modules} usr/lib/modules
 : >etc/fstab
 hostname {name}
 ip link set lo up
@@ -100,20 +96,7 @@ def install_guest_tools() -> None:
     if not Path("/dev/net/tun").exists():
         raise Unavailable("a guest with its own kernel needs /dev/net/tun")
     install_missing(TOOLS)
-    if WRONG_PROCESSOR in _trial_boot():
-        raise Unavailable(f"this User-Mode Linux does not run on this processor: {WRONG_PROCESSOR}")
-
-
-@cache
-def _trial_boot() -> str:
-    """The console of a guest whose first program ends at once."""
-    words = (
-        "mem=64M root=/dev/root rootfstype=hostfs rootflags=/ ro init=/bin/true con=null con0=null,fd:1 console=tty0"
-    )
-    # The kernel then panics, and signals its whole process group.
-    kernel = ("timeout", "--signal=KILL", "30", "setsid", "prlimit", "--core=0", "linux.uml", *words.split())
-    with tempfile.TemporaryDirectory() as home:
-        return run(*ISOLATED, *kernel, check=False, env={**os.environ, "HOME": home, "TMPDIR": "/dev/shm"}).stdout
+    guest_kernel()
 
 
 def install_nfs_server() -> None:
@@ -134,7 +117,7 @@ def user_mode_linux(home: Path, network: Network, number: int, words: str) -> It
     words = f"umid={port} {net} {words} con=null con0=null,fd:1 console=tty0 quiet"
     with (home / "console.log").open("wb") as log:
         kernel = subprocess.Popen(
-            ["taskset", "-c", str(cpus[number % len(cpus)]), "linux.uml", *words.split()],
+            ["taskset", "-c", str(cpus[number % len(cpus)]), *guest_kernel().command, *words.split()],
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -167,7 +150,7 @@ def own_kernel(host: LabHost, *packages: str, before_init: str = "") -> Iterator
     host.exec("cat >/init && chmod 755 /init", stdin=init)
     machine.kill()
     machine.mount()
-    run("cp", "-aT", "/usr/lib/uml/modules", machine.merged / "usr/lib/modules")
+    run("cp", "-aT", guest_kernel().modules, machine.merged / "usr/lib/modules")
     run("mkfs.ext4", "-q", "-d", machine.merged, disk, "4G", timeout=300)
     words = f"mem={Guest.memory} ubd0={disk} root=/dev/ubda rw init=/init"
     with user_mode_linux(machine.home, machine.network, machine.number, words):
@@ -192,6 +175,7 @@ class Guest:
         jobs, init = self.home / "jobs", self.home / "init"
         jobs.mkdir(parents=True)
         values = {"jobs": str(jobs), "name": f"h{self.number}", "address": self.address}
+        values["modules"] = str(guest_kernel().modules)
         text = INIT
         for name, value in values.items():
             text = text.replace(f"{{{name}}}", value)
