@@ -34,10 +34,11 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
-  # Only for `shardwright reconcile`.
+  # For `shardwright reconcile`. Without it, `stop` can't see that a server was killed, and warns.
   - apiGroups: [""]
     resources: [pods]
     verbs: [watch]
+  # Only for `shardwright reconcile`.
   - apiGroups: [""]
     resources: [events]
     verbs: [create]

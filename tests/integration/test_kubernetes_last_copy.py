@@ -140,7 +140,7 @@ class TestCluster:
         does(pods, "start", "--dry")
         assert pods.written() == before
         said = does(pods, "start")
-        faults = {*re.findall(r"(?m)^(?:error|warning) +\[(.*?)\]", said)} - {"version-insecure"}
+        faults = {*re.findall(r"(?m)^(?:error|warning) +\[(.*?)\]", said)} - {"version-insecure", "pod-no-requests"}
         assert (cluster.has_all_keys(), faults) == (True, set()), said
         leaders = [cluster.members(shard)[0] for shard in (1, 2, 3)]
         assert len({*pods.kubectl("get", "pods", *leaders, "--output=jsonpath={..nodeName}").split()}) == 3

@@ -23,6 +23,14 @@ CHANGES = [
         "annotations": {"note": f"note-{n}", f"only-{n}": "yes"},
         "nodeSelector": dict([selector]),
         "tolerations": [{"key": f"taint-{n}", "operator": "Exists"}],
+        "affinity": {
+            "podAntiAffinity": {
+                "requiredDuringSchedulingIgnoredDuringExecution": [
+                    {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": f"noisy-{n}"}}}
+                ]
+            }
+        },
+        "podDisruptionBudget": {"maxUnavailable": (0, 2)[n - 1]},
         "priorityClassName": f"back-{n}",
         "imagePullSecrets": [f"secret-{n}"],
         "imagePullPolicy": policy,
@@ -71,7 +79,7 @@ REFUSED: dict[str, tuple[str, Fields]] = {
     "bundles": ("bundle-not-bundled", {"bundles": ["missing.tar.gz"]}),
 }
 """Changes that a deploy refuses, with the code of its error."""
-PASSED_ON = {"ssh", "securityContext", "clients", "metrics", "egress", "patches"}
+PASSED_ON = {"ssh", "affinity", "securityContext", "clients", "metrics", "egress", "patches"}
 """Sections whose fields go to ssh or to Kubernetes as they are. Each counts as one field."""
 _OF_EXPOSE = """type sourceRanges hostname annotations externalTrafficPolicy loadBalancerClass
 allocateLoadBalancerNodePorts nodePort timeout"""

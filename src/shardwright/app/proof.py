@@ -10,6 +10,7 @@ from pathlib import Path
 from shardwright.app.files_aside import report_files_aside
 from shardwright.app.missing_keys import with_missing_keys
 from shardwright.app.session import Session
+from shardwright.app.silence_causes import with_silence_causes
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
@@ -39,6 +40,7 @@ def prove(session: Session, result: RunResult, *, restored: bool = False, survey
         findings += report_files_aside(session, marks=True)
     findings += tuple(_new_ca(session, result.report))
     report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)
+    report = with_silence_causes(session.platform, report)
     session.proof = _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
 
 

@@ -17,8 +17,9 @@ from shardwright.app.parse_request import check_confirmations
 from shardwright.app.preview import Preview
 from shardwright.app.request import Request
 from shardwright.app.session import Session, Stage
+from shardwright.app.silence_causes import add_silence_causes
 from shardwright.app.verbs import VERBS, Dry, Lock, Login, Verb, verb_of
-from shardwright.errors import ApplyError, PlanError, ShardwrightError, unchanged
+from shardwright.errors import ApplyError, PlanError, ServersSilent, ShardwrightError, unchanged
 from shardwright.model.option_words import Wording
 from shardwright.model.report import Report
 from shardwright.model.run import RunRecord
@@ -154,6 +155,8 @@ def run_stages(session: Session, stages: Iterable[Stage]) -> Outcome:
             for stage in stages:
                 stage(session)
     except ShardwrightError as error:
+        if isinstance(error, ServersSilent):
+            add_silence_causes(session.platform, error)
         run_record.write_failure(session, error)
         raise
     except KeyboardInterrupt:

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from shardwright.app.missing_keys import with_missing_keys
 from shardwright.app.session import Session
+from shardwright.app.silence_causes import with_silence_causes
 from shardwright.app.unfinished_restore import closed, keeps_clients_out, locked_out, unfinished_findings
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
@@ -43,6 +44,7 @@ def _look(session: Session) -> Report:
 
         copies = copy_findings(survey(session, disks=False))
         report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))
+    report = with_silence_causes(session.platform, report)
     clients = session.platform.client_findings(report, wait=False)
     return session.told(with_missing_keys(session, replace(report, findings=(*report.findings, *clients))))
 

@@ -63,7 +63,7 @@ def for_environment(place: str, inventory: str = "") -> Wording:
 
 def for_pods(text: str) -> str:
     """For Kubernetes, which has no ``transport``."""
-    return text.replace(FIREWALL, "see whether a NetworkPolicy keeps this machine from the pods")
+    return text.replace(FIREWALL, "see whether a volume hangs, or a NetworkPolicy keeps this machine from the pods")
 
 
 def for_command_line(text: str) -> str:

@@ -60,6 +60,9 @@ class Platform(Protocol):
         With `wait`, the platform gets time to notice servers that have just become healthy.
         """
 
+    def silence_causes(self, names: Collection[str]) -> list[Finding]:
+        """Why the servers with these names do not answer, for those whose place can tell."""
+
     def unreached_data(self) -> PlanError | None:
         """Why no shard may be given up: the platform keeps data for which no server answers. None if it keeps none."""
 

@@ -25,13 +25,16 @@ from shardwright.spec.modules_schema import ModuleSection
 from shardwright.spec.names import nearest
 from shardwright.spec.pasted_text import AS_FIELDS
 from shardwright.spec.policy_schema import (
+    AffinitySection,
     BlockSection,
+    BudgetSection,
     EgressSection,
     ExpressionSection,
     NetworkPolicySection,
     PatchMetadataSection,
     PatchSection,
     PeerSection,
+    PodAffinitySection,
     PortSection,
     SecurityContextSection,
     SelectorSection,
@@ -112,6 +115,10 @@ _MODELS: Mapping[tuple[str, ...], type[Section]] = {
     ("kubernetes", "nodes", "*"): NodeSection,
     ("kubernetes", "nodes", "*", "ssh"): SshSection,
     ("kubernetes", "securityContext"): SecurityContextSection,
+    ("kubernetes", "affinity"): AffinitySection,
+    ("kubernetes", "affinity", "podAffinity"): PodAffinitySection,
+    ("kubernetes", "affinity", "podAntiAffinity"): PodAffinitySection,
+    ("kubernetes", "podDisruptionBudget"): BudgetSection,
     ("kubernetes", "patches", "*"): PatchSection,
     ("kubernetes", "patches", "*", "metadata"): PatchMetadataSection,
     _POLICY: NetworkPolicySection,

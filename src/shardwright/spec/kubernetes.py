@@ -118,6 +118,8 @@ def section_of(draft: Draft) -> KubernetesSpec | None:
         network=policies.network_of(section),
         patches=policies.patches_of(draft, section),
         pod=tuple((name, json.dumps(value, sort_keys=True)) for name, value in pod.items()),
+        affinity=json.dumps(section.affinity.model_dump(exclude_defaults=True), sort_keys=True),
+        max_unavailable=section.podDisruptionBudget.maxUnavailable,
         resources=json.dumps(section.resources.model_dump(exclude_unset=True), sort_keys=True),
         sidecar_resources=json.dumps(section.sidecarResources.model_dump(exclude_unset=True), sort_keys=True),
         memory=_limit(section),

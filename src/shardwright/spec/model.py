@@ -363,6 +363,8 @@ class KubernetesSpec:
         network: the rules for the NetworkPolicies; None for no policy.
         patches: patches for the pods and Services.
         pod: more fields of each pod, as in Kubernetes: (name, JSON text).
+        affinity: the user's rules for the scheduler, as JSON text.
+        max_unavailable: how many pods drains may take at once.
         resources: resources of the server's container, as JSON text.
         sidecar_resources: resources of each other container, as JSON text.
         memory: memory limit of a container in bytes; 0 for none.
@@ -393,6 +395,8 @@ class KubernetesSpec:
     network: NetworkRules | None = field(default_factory=NetworkRules)
     patches: tuple[Patch, ...] = ()
     pod: tuple[tuple[str, str], ...] = ()
+    affinity: str = "{}"
+    max_unavailable: int = 1
     resources: str = "{}"
     sidecar_resources: str = "{}"
     memory: int = 0

@@ -23,6 +23,10 @@ def check(draft: Draft, section: KubernetesSection) -> None:
             at_name = ("kubernetes", "patches", number, "metadata", "name")
             hint = "remove it: a patch of kind Pod is for all pods"
             draft.refuse("patch-malformed", at_name, "a name", "none", hint, key=True)
+    if (most := section.podDisruptionBudget.maxUnavailable) > 1:
+        at = ("kubernetes", "podDisruptionBudget", "maxUnavailable")
+        found = f"drains may take {most} pods at once, also a primary together with its replica"
+        draft.warn("disruption-budget", at, found, "1", "remove it, unless you drain only one node at a time")
     policy = section.networkPolicy
     listed = policy is not None and policy.clients is not None and "metrics" not in policy.model_fields_set
     if listed and draft.sections.get("exporter"):

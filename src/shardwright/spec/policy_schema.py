@@ -136,6 +136,29 @@ def policy_or_false(given: Any) -> Any:
     return None if given is False else "" if given is None else given
 
 
+class PodAffinitySection(Section):
+    """Rules about the other pods on a node."""
+
+    requiredDuringSchedulingIgnoredDuringExecution: list[dict[str, Any]] = Field(default=[], description="terms")
+    preferredDuringSchedulingIgnoredDuringExecution: list[dict[str, Any]] = Field(default=[], description="terms")
+
+
+class AffinitySection(Section):
+    """The affinity of the pods, beside the rule that keeps the members of a shard apart."""
+
+    nodeAffinity: dict[str, Any] = Field(default={}, description="as in Kubernetes")
+    podAffinity: PodAffinitySection = Field(default=PodAffinitySection(), description="as in Kubernetes")
+    podAntiAffinity: PodAffinitySection = Field(default=PodAffinitySection(), description="as in Kubernetes")
+
+
+class BudgetSection(Section):
+    """The PodDisruptionBudget of all pods. It has no minAvailable, which would allow more with each new shard."""
+
+    maxUnavailable: Annotated[int, AfterValidator(Between(0, 10_000, "disruption-budget", "pods"))] = Field(
+        default=1, description="pods that drains may take at once"
+    )
+
+
 class PatchKind(StrEnum):
     """What a patch changes."""
 

@@ -27,7 +27,14 @@ from shardwright.spec.model import (
 )
 from shardwright.spec.modules_schema import ModuleSection
 from shardwright.spec.names import refuse
-from shardwright.spec.policy_schema import NetworkPolicySection, PatchSection, SecurityContextSection, policy_or_false
+from shardwright.spec.policy_schema import (
+    AffinitySection,
+    BudgetSection,
+    NetworkPolicySection,
+    PatchSection,
+    SecurityContextSection,
+    policy_or_false,
+)
 from shardwright.spec.repository_schema import RepositorySection
 from shardwright.spec.section import PathText, Section
 from shardwright.spec.security_schema import PasswordSection, SecuritySection, TlsSection, UserSection
@@ -249,6 +256,8 @@ class KubernetesSection(Section):
     annotations: dict[str, str] = Field(default={}, description="annotations of the pods")
     nodeSelector: dict[str, str] = Field(default={}, description="labels of the nodes to use")
     tolerations: list[dict[str, str | int]] = Field(default=[], description="taints to tolerate")
+    affinity: AffinitySection = Field(default=AffinitySection(), description="more rules for the scheduler")
+    podDisruptionBudget: BudgetSection = Field(default=BudgetSection(), description="what drains may take")
     serviceAccountName: Annotated[str, AfterValidator(names.dotted_name)] = Field(
         default="", description="name of a ServiceAccount"
     )

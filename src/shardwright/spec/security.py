@@ -271,13 +271,24 @@ def _read_secret(draft: Draft, source: str, at: Path) -> str | None:
     elif draft.read_secret is not None:
         fields = draft.read_secret(name)
         if key in fields:
-            return _line(draft, fields[key], at, f"Secret {name}")
+            return _secret_line(draft, fields[key], at, source)
         found = f"a Secret with the keys {', '.join(sorted(fields))}" if fields else "no such Secret, or an empty one"
         hint = "create it in the namespace of the cluster; to list the Secrets there:  kubectl -n NAMESPACE get secrets"
         draft.refuse("password-secret", at, found, "a Secret with that key", hint)
     elif not draft.problems:
         draft.refuse("password-secret", at, "a Secret", "env, file or command: this command does not read Secrets")
     return None
+
+
+def _secret_line(draft: Draft, raw: bytes, at: Path, source: str) -> str | None:
+    """Like `_line`. But Kubernetes gives applications each byte of a Secret, so what is left out here matters."""
+    line = _line(draft, raw, at, f"Secret {source.partition('/')[0]}")
+    if line and line.encode() != raw and at[0] != "tls" and at[-2] == "password":
+        extra = "a line break" if b"\n" in raw or b"\r" in raw else "a byte order mark"
+        found = f"Secret {source} has {extra} that the servers' password lacks, so clients that send it are refused"
+        hint = "write the Secret again with only the password; echo and most editors add a line break"
+        draft.warn("password-stray-characters", at, found, "only the password", hint)
+    return line
 
 
 def _read_file(draft: Draft, text: str, at: Path) -> str | None:

@@ -109,7 +109,7 @@ data:
   pod.sh: |
     #!/bin/sh
     # What the kubelet runs in a pod: `start` as its command, `stop` before it ends, `live` and `ready` as probes.
-    # What shardwright runs there: `reach`, `withdraw` and `link-age`.
+    # What shardwright runs there: `cause`, `reach`, `withdraw` and `link-age`.
     # shellcheck disable=SC2034,SC3028  # some variables are for the guard; the container has HOSTNAME in its environment
     set -u
     umask 077
@@ -285,6 +285,75 @@ data:
 
     as_before() { ! was outside || unready 'it is no member yet, and refuses the password of the Secret'; }
 
+    # A kill loses what a server has not saved. It helps only one that is stuck, so ask the kernel why a server is silent.
+    # Nothing here may touch the volume.
+    processes='/proc/[0-9]*'
+
+    # Sets `pids` of the server and its forks, as paths; and `state` and `wakeups` of its main thread.
+    look_at_server() {
+        pids=''
+        for process in $processes; do
+            read -r program <"$process/comm" || continue
+            case $program in *-server) pids="$pids$process " ;; esac
+        done 2>/dev/null
+        wakeups=$(awk '/^State:|ctxt_switches:/ { printf "%s ", $2 }' "${pids%% *}/status" 2>/dev/null)
+        state=${wakeups%% *} wakeups=${wakeups#* }
+    }
+
+    # The main thread may wait for another one, or for a fork. A wait for FUSE has the state of any other sleep.
+    any_thread_waits_for_disk() {
+        for process in $pids; do
+            ! grep -qsE '^State:.D|request_wait_answer' "$process"/task/*/status "$process"/task/*/wchan || return 0
+        done
+        return 1
+    }
+
+    # COMMAND that sends a PING: sets `cause` to why the server is silent, or to `none`. See silent_servers.py.
+    find_cause() {
+        look_at_server
+        earlier_wakeups=$wakeups
+        # A PING would wait in vain, and on a busy node the probe has no time to spare.
+        if [ "$state" = D ]; then
+            sleep 0.5
+            look_at_server
+            [ "$state $wakeups" != "D $earlier_wakeups" ] || { cause=disk && return; }
+        fi
+        "$@"
+        case $newline$said in
+        *'max number of clients'*) cause=full && return ;;
+        *"$newline"[-+]*) cause=none && return ;;
+        *'onnection refused'*) cause=absent && return ;;
+        esac
+        look_at_server
+        case $state,$said in
+        ,*) cause=absent ;;
+        [Tt],*) cause=stopped ;;
+        D,*) cause=disk ;;
+        *certificate* | *alert*) cause=tls ;;
+        *SSL_connect* | *'onnection reset'*) cause=full ;; # it hangs up before the handshake
+        R,*) cause=busy ;;
+        *)
+            cause=stuck
+            [ "$wakeups" = "$earlier_wakeups" ] || cause=busy
+            ! any_thread_waits_for_disk || cause=disk
+            ;;
+        esac
+    }
+
+    require_life() { # NAME COMMAND that sends a PING
+        probed=$1
+        shift
+        find_cause "$@"
+        case $cause in
+        absent | stopped | stuck | tls) unready "its $probed does not answer ($cause): ${said:-no answer in $patience s}" ;;
+        esac
+    }
+
+    print_cause() { # COMMAND that sends a PING
+        find_cause "$@"
+        echo "$cause"
+    }
+
     # A replica that takes over forgets when it last heard from its primary. A deploy needs that time before it gives up the
     # volume of a dead primary, so each probe of a linked replica notes it.
     link_note=/run/shardwright/link
@@ -354,10 +423,8 @@ data:
         write_conf
         sh /etc/shardwright/guard.sh handover "$port"
         ;;
-    live) # any answer: a restart does not help a server that is loading or refuses writes
-        ask
-        printf '%s\n' "$said" | grep -q '^[-+]' || unready "its server does not answer: ${said:-no answer in $patience s}"
-        ;;
+    live) require_life server ask ;;
+    cause) print_cause ask ;;
     ready) # a drain takes the next pod when this one is ready, so a replica must be able to take over
         refuse_withdrawn
         ask 'INFO server replication persistence' 'CLUSTER INFO' 'CLUSTER NODES' 'CLUSTER LINKS'
@@ -631,6 +698,7 @@ spec:
           image: "docker.io/valkey/valkey:9.1"
           imagePullPolicy: IfNotPresent
           command: [sh, /etc/shardwright/pod.sh, start]
+          workingDir: / # not the image's /data: no probe could start while the volume hangs
           ports:
             - {name: client, containerPort: 6379, protocol: TCP}
             - {name: bus, containerPort: 16379, protocol: TCP}

@@ -127,10 +127,22 @@ def test_stateful_sets_stay_as_long_as_a_spare_is_in_the_cluster(code: str, dele
         platform = KubernetesPlatform(
             known.spec, api, clock, next(iter(known.mode.processes.values())), creates_pods=True
         )
-        there.put(f"{SETS}/cache-shard-4", {})
+        there.put(f"{SETS}/cache-shard-4", {"spec": {"template": POD}})
         finding = Finding(code, Severity.WARNING, "cache-shard-4-0", "")
         platform.delete_emptied_pods(Report("cache", "valkey", (finding,), ()))
         assert (f"DELETE {SETS}/cache-shard-4" in there.asked) is deleted
+
+
+@pytest.mark.parametrize(("existing", "directory"), [(None, "/"), ({"workingDir": "/"}, "/"), ({}, None)])
+def test_only_stateful_sets_of_earlier_releases_work_in_the_directory_of_the_image(existing, directory) -> None:
+    with api_server() as there:
+        clock, known = VirtualClock(), environment()
+        processes = next(iter(known.mode.processes.values()))
+        if existing is not None:
+            template = {"spec": {"containers": [{"name": "server", **existing}]}}
+            there.put(f"{SETS}/cache-shard-1", {"spec": {"template": template}})
+        platform = KubernetesPlatform(known.spec, Api(there.login, "", clock), clock, processes)
+        assert platform.pod_template("cache-shard-2")["spec"]["containers"][0].get("workingDir") == directory
 
 
 def test_labels_that_a_deploy_relies_on_and_nodes_without_a_namespace_are_refused() -> None:

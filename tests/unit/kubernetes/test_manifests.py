@@ -188,3 +188,20 @@ def test_a_cache_without_persistence_gets_claims_only_on_request(storage, replic
 def test_only_pods_without_persistence_may_have_no_claims() -> None:
     with pytest.raises(SpecError, match="emptyDir and persistence"):
         pods(SPEC.replace("  resources:", "  storage: {emptyDir: true}\n  resources:"))
+
+
+@pytest.mark.parametrize("spread", ["host", "none"])
+def test_affinity_adds_to_the_rule_of_spread_and_the_budget_can_be_set(spread: str) -> None:
+    required, preferred = (f"{kind}DuringSchedulingIgnoredDuringExecution" for kind in ("required", "preferred"))
+    term = {"topologyKey": "rack", "labelSelector": {"matchLabels": {"noisy": "yes"}}}
+    affinity = {
+        "nodeAffinity": {required: {"nodeSelectorTerms": [{"matchExpressions": [{"key": "a", "operator": "Exists"}]}]}},
+        "podAffinity": {required: [term]},
+        "podAntiAffinity": {required: [term], preferred: [{"weight": 1, "podAffinityTerm": term}]},
+    }
+    fields = f"spread: {spread}\nkubernetes:\n  affinity: {affinity}\n  podDisruptionBudget: {{maxUnavailable: 0}}\n"
+    objects = parsed(pods(SPEC.replace("kubernetes:\n", fields)))
+    rules = objects["StatefulSet cache-shard-1"]["spec"]["template"]["spec"]["affinity"]
+    if spread == "host":
+        assert rules["podAntiAffinity"][required].pop(0)["topologyKey"] == "kubernetes.io/hostname"
+    assert (rules, objects["PodDisruptionBudget cache"]["spec"]["maxUnavailable"]) == (affinity, 0)

@@ -249,6 +249,7 @@ class Volumes:
     def _delete_pods(self, names: Collection[str], **options: int) -> set[str]:
         """Delete the pods with these names. Returns their IDs. For `options`, see `Api.delete`."""
         self.session.require_lock()
+        self.platform.write_templates()
         api = self.platform.api
         pods = [pod for name, pod in read_pods(api, self.platform.spec.name).items() if name in names]
         api.at_once(lambda pod: api.delete("Pod", pod.name, pod.uid, **options), pods)

@@ -14,6 +14,7 @@ from shardwright.model.wording import count, listed
 from shardwright.modes.settings.server_configuration import STOP_SECONDS
 from shardwright.platforms.kubernetes.control.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+from shardwright.platforms.kubernetes.control.pod_ends import PodEnds
 from shardwright.platforms.kubernetes.control.stopped_sets import SetState, read_sets, release, scale
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
 from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
@@ -35,6 +36,7 @@ class PodPower:
     session: Session
     has_data: Callable[[str], bool | None] = lambda _: None
     _done: set[str] = field(default_factory=set)
+    _killed: dict[str, str] = field(default_factory=dict)
 
     @property
     def sentinels_stay(self) -> bool:
@@ -81,7 +83,7 @@ class PodPower:
         running = {seat.name for seat in self.running()} - self._done
         names = {seat.name for seat in seats}
         self._done.update(names)
-        leaving = set(names)
+        leaving, ends = set(names), PodEnds(self.platform.api, self.platform.spec.name)
         for found in read_sets(self.platform.api, self.platform.spec.name):
             ordinals = [n for n in found.ordinals if found.pod(n) in running]
             staying = [n for n in ordinals if found.pod(n) not in names]
@@ -91,7 +93,22 @@ class PodPower:
             primary = primaries[0] if len(primaries) == 1 else found.primary
             if found.ordinals and (last or staying != ordinals):
                 self._scale(found, staying, primary)
-        await_end(self.platform, lambda pod: last or pod.name in leaving, progress)
+        await_end(self.platform, lambda pod: last or pod.name in leaving, progress, ends.look)
+        self._report(ends, last=last)
+
+    def _report(self, ends: PodEnds, *, last: bool) -> None:
+        """The other servers stop first: an error would leave primaries without replicas."""
+        self._killed.update(ends.killed)
+        if ends.unknown:
+            self.session.warn(
+                f"nothing proves that {listed(sorted(ends.unknown))} saved the last writes: Kubernetes gave no exit code. "
+                "That happens after a deletion by force, and without the right to watch pods"
+            )
+        if last and self._killed:
+            killed = listed(f"{name} ({end})" for name, end in sorted(self._killed.items()))
+            text = f"nothing runs, but {killed} did not end in order, and may not have saved the last writes"
+            hint = f"shardwright start {ENVIRONMENT}  starts the newest copy of each shard"
+            raise ApplyError("stop-incomplete", text, hint=hint)
 
     def start_order(self, emptied: Collection[Seat]) -> Iterator[tuple[str, Sequence[Seat]]]:  # noqa: ARG002 - as in `Power`
         """See `Power.start_order`. Once files are aside, `has_data` says so."""
@@ -150,8 +167,13 @@ class PodPower:
         self.running()  # finds their addresses
 
 
-def await_end(platform: KubernetesPlatform, is_meant: Callable[[PodState], bool], progress: PhaseProgress) -> None:
-    """Wait until some pods are gone.
+def await_end(
+    platform: KubernetesPlatform,
+    is_meant: Callable[[PodState], bool],
+    progress: PhaseProgress,
+    meanwhile: Callable[[], object] = tuple,
+) -> None:
+    """Wait until some pods are gone. `meanwhile` is called after each look at them.
 
     Raises:
         ApplyError: ``stop-incomplete``.
@@ -159,7 +181,9 @@ def await_end(platform: KubernetesPlatform, is_meant: Callable[[PodState], bool]
     limit = STOP_SECONDS + 60
 
     def left() -> list[PodState]:
-        return [pod for _, pod in sorted(read_pods(platform.api, platform.spec.name).items()) if is_meant(pod)]
+        pods = read_pods(platform.api, platform.spec.name)
+        meanwhile()
+        return [pod for _, pod in sorted(pods.items()) if is_meant(pod)]
 
     def error(pods: Sequence[PodState]) -> ApplyError:
         text = (

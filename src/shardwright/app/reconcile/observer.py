@@ -21,21 +21,27 @@ from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.platforms.kubernetes.control.api import Api, Object
+from shardwright.platforms.kubernetes.control.silent_servers import silence_cause
 from shardwright.platforms.kubernetes.control.watch_pods import selector
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.platforms.kubernetes.pods import pod_state
 from shardwright.ports import Answer, Clock, Transport
 
+UNEXPLAINED = ("server-unreachable", "pod-not-ready")
+"""At maxclients, a server still answers on our open connection, but not to its probe."""
 ROLE_LABEL = "shardwright/role"
 ASK_EVERY = 2.0
 """Seconds between two questions to the servers."""
 ANSWER_LIMIT = 2.0
+CAUSES_EVERY = 10.0
+MOST_CAUSES = 10
+"""The status names no more members than this."""
 WATCH_SECONDS = 240
 """After this time, the pods are listed again. So a watch that has silently died does no lasting harm."""
 
 
 class Observer:
-    """Call `follow_pods` and `follow_roles` over and over, each in a thread of its own.
+    """Call `follow_pods`, `follow_roles` and `follow_causes` over and over, each in a thread of its own.
 
     Attributes:
         members: what it has seen last; None before it has listed the pods.
@@ -49,6 +55,7 @@ class Observer:
         self._pods: Mapping[str, Object] | None = None
         self._pods_changed = threading.Event()
         self._servers = _Servers()
+        self._causes: dict[str, Finding] = {}
 
     def follow_pods(self) -> None:
         """List the pods, and watch them for a while.
@@ -75,6 +82,23 @@ class Observer:
 
     def faults(self) -> tuple[Finding, ...]:
         """The members of the spec that are down now, as far as it has seen. Any thread may ask."""
+        causes = self._causes
+        return tuple(
+            causes.get(fault.subject, fault) if fault.code in UNEXPLAINED else fault for fault in self._faults()
+        )
+
+    def follow_causes(self) -> None:
+        """Ask the pods whose servers have been silent for a while why they are."""
+        earlier = self._faults()
+        self._clock.sleep(CAUSES_EVERY)  # paces a thread that never ends
+        silent = [fault.subject for fault in self._faults() if fault.code in UNEXPLAINED and fault in earlier]
+        self._causes = {name: cause for name, cause in self._causes.items() if name in silent}
+        for name in silent[:MOST_CAUSES]:  # one at a time: a deploy may fill the pool of the API with hung commands
+            others = {other: cause for other, cause in self._causes.items() if other != name}
+            cause = silence_cause(self._api, name)
+            self._causes = others if cause is None else others | {name: cause}
+
+    def _faults(self) -> tuple[Finding, ...]:
         environment, pods, members = self.environment, self._pods, self.members
         if environment is None or pods is None or members is None:
             return ()

@@ -121,6 +121,7 @@ class Reconciler:
         try:
             self._resume()
             threads = {"pods": self._observer.follow_pods, "roles": self._observer.follow_roles, "status": self._watch}
+            threads["causes"] = self._observer.follow_causes
             threads["backups"] = self._backups.follow
             for name, work in threads.items():
                 threading.Thread(target=self._repeat, args=(name, work), name=name, daemon=True).start()

@@ -78,6 +78,10 @@ class HostsPlatform:
         """See `Platform.client_findings`. Clients connect to the servers themselves, so only their memory counts."""
         return fork_findings(report, {name: rooms for host in self.told() for name, rooms in host.memory})
 
+    def silence_causes(self, names: Collection[str]) -> list[Finding]:  # noqa: ARG002 - as in `Platform`
+        """None: the inspection of a host reports its silent file systems."""
+        return []
+
     def unreached_data(self) -> None:
         """None: only the user knows whether a host that does not answer still has its data."""
 

@@ -6,6 +6,7 @@ lines of the configuration are in the ConfigMap.
 
 from __future__ import annotations
 
+import json
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
@@ -74,6 +75,7 @@ def manifests(
     *,
     appendonly: str = "",
     certificates: Certificates | None = None,
+    leaves_volume: bool = True,
 ) -> tuple[Manifest, ...]:
     """The objects of a cluster, in the order in which they must be created.
 
@@ -85,11 +87,12 @@ def manifests(
         appendonly: value for the configuration until running servers have been switched live; empty to use that of
             `spec`.
         certificates: the certificate for the Secret that shardwright makes; None without TLS, or if the user makes it.
+        leaves_volume: whether the containers work in ``/``, and not in the directory of their image.
 
     Raises:
         SpecError: a patch is refused.
     """
-    made = tuple(_manifests(spec, processes, members, appendonly, certificates))
+    made = tuple(_manifests(spec, processes, members, appendonly, certificates, leaves_volume))
     texts = patched({(one.kind, one.name): one.text for one in made}, pods_of(spec).patches)
     return tuple(replace(one, text=texts.get((one.kind, one.name), one.text)) for one in made)
 
@@ -124,6 +127,7 @@ def _manifests(
     members: Mapping[str, int],
     appendonly: str,
     certificates: Certificates | None,
+    leaves_volume: bool,
 ) -> Iterator[Manifest]:
     kube, server = pods_of(spec), processes[0]
     public, secret = _configuration(spec, server)
@@ -155,6 +159,7 @@ def _manifests(
     yield from _policies(spec.name, kube, common)
     yield _made("PodDisruptionBudget", spec.name, "disruption-budget", common)
     pod_values = {**common, **_pod(spec, kube, server), "has_secret": bool(secret or files)}
+    pod_values["leaves_volume"] = leaves_volume
     for shard, count in members.items():
         values = {**pod_values, "set": set_name(spec.name, shard), "shard": shard, "members": count}
         made = _made("StatefulSet", set_name(spec.name, shard), "stateful-set", values)
@@ -218,6 +223,7 @@ def _common(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[st
         "labels": kube.labels,
         "port": kube.port,
         "expose": kube.expose,
+        "max_unavailable": kube.max_unavailable,
         "linger": LINGER,
         "module_lines": variable_of(spec),
         "bus_port": home_of(spec, kube, server).ports.get("bus", 0),
@@ -258,6 +264,7 @@ def _pod(spec: ClusterSpec, kube: KubernetesSpec, server: Process) -> dict[str, 
         "pull_policy": kube.pull_policy,
         "annotations": [*(_scraping(spec, kube) | dict(kube.annotations)).items()],
         "pod": kube.pod,
+        "affinity": json.loads(kube.affinity),
         "resources": kube.resources,
         "storage_class": kube.storage_class,
         "empty_dir": kube.empty_dir,

@@ -101,6 +101,7 @@ class PodState:
         containers: the names of all its containers.
         started: when the container of its server started, as in RFC 3339; empty if that does not run.
         empty_dir: whether its data directory ends with it.
+        unrequested: which of ``cpu`` and ``memory`` its server has no request for.
     """
 
     name: str
@@ -125,6 +126,7 @@ class PodState:
     containers: tuple[str, ...] = ()
     started: str = ""
     empty_dir: bool = False
+    unrequested: tuple[str, ...] = ()
 
     @property
     def answers(self) -> bool:
@@ -174,12 +176,18 @@ def pod_state(pod: Object) -> PodState:
         unready=readiness.get("message") or "",
         memory=memory_limit(server) or memory_limit(container) or memory_limit(spec),  # the first has a resize in place
         oom_kills=tuple(_oom_kills(every)),
+        unrequested=tuple(name for name in ("cpu", "memory") if name not in _requests(container) | _requests(spec)),
     )
 
 
 def memory_limit(part: Object) -> int:
     """The limit on memory of a container, its status, or the spec of a pod, in bytes; 0 for none."""
     return bytes_of_quantity(str(((part.get("resources") or {}).get("limits") or {}).get("memory", "")))
+
+
+def _requests(part: Object) -> set[str]:
+    amounts = (part.get("resources") or {}).get("requests") or {}
+    return {name for name, amount in amounts.items() if amount != "0"}
 
 
 def _oom_kills(containers: Iterable[Object]) -> Iterator[tuple[str, str]]:

@@ -41,7 +41,7 @@ _REASONS = {
         "the server must be the first process of its container, and run until it is stopped"
     ),
     rf"spec\.nodeName|{_APART}": (
-        "the members of a shard are kept apart by it: set spread, or add a nodeAffinity or a preferred rule"
+        "the members of a shard are kept apart by it: set spread, or add rules in kubernetes.affinity"
     ),
     r"spec\.terminationGracePeriodSeconds": "a primary needs this time to hand over and to save: you can only raise it",
     r"spec\.(selector|publishNotReadyAddresses|clusterIPs?|internalTrafficPolicy)": (
@@ -55,7 +55,7 @@ _FREE = (
     r"spec\.(automountServiceAccountToken|serviceAccount|serviceAccountName|securityContext)",
     r"spec\.(topologySpreadConstraints|tolerations|priorityClassName|imagePullSecrets)",
     r"spec\.volumes\[(tmp\]\.emptyDir|run\]\.emptyDir\.sizeLimit)",
-    rf"{_ANY}\.(imagePullPolicy|securityContext|resources)",
+    rf"{_ANY}\.(imagePullPolicy|securityContext|resources|workingDir)",
     rf"{_ANY}\.\w+Probe\.\w+(Seconds|Threshold)",
     r"spec\.allocateLoadBalancerNodePorts",
 )

@@ -40,6 +40,12 @@ class ObjectChange:
     fields: tuple[FieldChange, ...] = ()
     remade: bool = False
 
+    @property
+    def renews_template(self) -> bool:
+        """Whether it gives a StatefulSet another template, for the same number of pods."""
+        paths = [field.path for field in self.fields]
+        return "spec.replicas" not in paths and any(path.startswith("spec.template.") for path in paths)
+
     def __str__(self) -> str:
         if not self.fields:
             return f"create {self.manifest}"

@@ -50,6 +50,7 @@ from shardwright.platforms.kubernetes.control.reconciler_status import has_relea
 from shardwright.platforms.kubernetes.control.refresh_files import refresh_files, unconfirmed_files
 from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
 from shardwright.platforms.kubernetes.control.rights import require_rights
+from shardwright.platforms.kubernetes.control.silent_servers import silence_cause
 from shardwright.platforms.kubernetes.control.stale_containers import (
     delete_unused_scripts,
     stale_containers,
@@ -88,7 +89,8 @@ from shardwright.platforms.kubernetes.manifests import (
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
-from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.pod_requests import request_findings
+from shardwright.platforms.kubernetes.pods import PodState, server_container
 from shardwright.platforms.kubernetes.port_change import refuse_port_change
 from shardwright.platforms.kubernetes.standalone import (
     NEEDS_SENTINEL,
@@ -180,6 +182,7 @@ class KubernetesPlatform:
     while_waiting: Callable[[], object] = tuple
     _written: list[ObjectChange | str] = field(default_factory=list)
     _brought: tuple[Manifest, ...] = ()
+    _unwritten: Sequence[ObjectChange] = ()
     _named: Collection[str] = ()
     _appendonly: str = ""
     _volumes: tuple[Finding, ...] = ()
@@ -395,6 +398,11 @@ class KubernetesPlatform:
         modules = (*self._untried, *unloaded_findings(self.spec, pods_of(self.spec).image))
         return (*self._failing(), *self.places.findings, *self._volumes, *sizes, *unknown, *modules)
 
+    def silence_causes(self, names: Collection[str]) -> list[Finding]:
+        """See `Platform.silence_causes`."""
+        pods = [name for name in self._pod_names if name in names]
+        return [cause for cause in self.api.at_once(partial(silence_cause, self.api), pods) if cause is not None]
+
     def unreached_data(self) -> PlanError | None:
         """See `Platform.unreached_data`."""
         names = pods_with_data(self.spec.name, read_claims(self.api, self.spec))
@@ -408,6 +416,7 @@ class KubernetesPlatform:
         members = [pods[name] for name in self._pod_names if name in pods and name not in down]
         findings = [*self._readiness.findings([pod for pod in members if not is_ready(pod)])]
         findings += memory_findings(self.spec, [pods[name] for name in self._pod_names if name in pods])
+        findings += request_findings(members)
         findings += pod_fork_findings(report, pods)
         findings += terminating_findings(read_claims(self.api, self.spec), replicas=self.spec.replicas)
         if ready := [pod.name for pod in members if is_ready(pod)]:
@@ -557,10 +566,14 @@ class KubernetesPlatform:
             end_disk_pods(self.api, self.clock, self.spec.name)
         self._written += fence(self.api, rollout.lost)
         self._written += prepare_nodes()
-        before_start()
         self._untried = try_modules(self.api, self.clock, self.spec, rollout.changes, self.progress)
+        self._unwritten = rollout.changes
+        try:
+            before_start()
+        finally:
+            changes, self._unwritten = self._unwritten, ()
         self._written += label_unused(self.api, rollout.claims, self._pod_names, add=False)
-        self.apply(rollout.changes)
+        self.apply(changes)
         self._written += self._policies.delete_surplus(self.api)
         try:
             self._await_pods(rollout)
@@ -571,10 +584,22 @@ class KubernetesPlatform:
         if rollout.pods:  # an earlier run may have ended right after it wrote the configuration
             self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
 
+    def write_templates(self) -> None:
+        """Call this in `before_start`, before pods are deleted. The old template may be the reason why they are down.
+
+        That starts no server: StatefulSets that are new, or get more pods, wait for the other objects.
+        """
+        templates = [change for change in self._unwritten if change.renews_template]
+        if templates:
+            self.apply(templates)
+            self._unwritten = [change for change in self._unwritten if not change.renews_template]
+            self.wait.until_observed()
+
     def _await_pods(self, rollout: Rollout) -> None:
         self.wait.until_observed()
         for name in rollout.pods.keys() & rollout.adopting:  # only a new pod reads the consent at once
             self.api.delete("Pod", name, rollout.pods[name].uid)
+        self._replace_outgrown(rollout.pods.values())
         if growing := {pod.name: pod.uid for pod in pods_without_sentinel(self.needs, rollout.pods.values())}:
             for name, uid in growing.items():
                 self.api.delete("Pod", name, uid)
@@ -591,9 +616,34 @@ class KubernetesPlatform:
             if error.code != "pods-not-running":
                 raise
 
+    def _replace_outgrown(self, earlier: Iterable[PodState]) -> None:
+        """Delete the outdated pods that were down for lack of memory. One may run just now, until it has loaded its data."""
+        killed = {pod.uid for pod in earlier if pod.reason == "OOMKilled"}
+        if not killed:
+            return
+        revisions = read_revisions(self.api, self.spec.name)
+        for pod in read_pods(self.api, self.spec.name).values():
+            is_outdated = revisions.get(pod.shard, pod.revision) != pod.revision
+            if pod.uid in killed and is_outdated and pod.running and not pod.ready:
+                self.api.delete("Pod", pod.name, pod.uid)
+
     def _manifests(self, members: Mapping[str, int], appendonly: str = "") -> tuple[Manifest, ...]:
         own = self._own_certificates
-        return manifests(self._policies.spec, self.processes, members, appendonly=appendonly, certificates=own)
+        return manifests(
+            self._policies.spec,
+            self.processes,
+            members,
+            appendonly=appendonly,
+            certificates=own,
+            leaves_volume=self._leaves_volume,
+        )
+
+    @cached_property
+    def _leaves_volume(self) -> bool:
+        """False for StatefulSets of 0.4.0 and earlier, until a patch sets that: an upgrade alone restarts no server."""
+        sets = read_objects(self.api, "StatefulSet", self.spec.name)
+        directories = [server_container(found["spec"]["template"]).get("workingDir") for found in sets]
+        return not directories or "/" in directories
 
     @cached_property
     def _policies(self) -> NamespacePolicies:
