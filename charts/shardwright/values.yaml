@@ -9,7 +9,10 @@ imagePullSecrets: [] # names of Secrets
 # kubernetes.access. For example:
 #
 #   engine: valkey
-#   kubernetes: {image: docker.io/valkey/valkey:9.1}
+#   kubernetes:
+#     image: docker.io/valkey/valkey:9.1
+#     resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {memory: 2Gi}}
+#   settings: {maxmemory: 1200mb}
 #   security: {password: {secret: cache-login/password}}
 cluster: {}
 
