@@ -61,7 +61,7 @@ class Application(Deployment):
 
     def await_jobs(self) -> None:
         for queue in self.queues:
-            queue.await_jobs()
+            queue.await_jobs(self.at(self.primary()))
 
 
 @pytest.fixture(
@@ -117,25 +117,21 @@ def test_workers_follow_the_primary_to_the_new_server(app: Application) -> None:
 
 
 @pytest.mark.long
-def test_failovers_wait_for_celery_workers_that_are_fetching_most_of_the_time(app: Application) -> None:
+def test_celery_workers_with_a_backlog_lose_no_job(app: Application) -> None:
     for queue in app.queues:
         (queue.directory / "slow").touch()
     for _ in range(2):
         app.succeed("apply", "--primary", f"here:{min({*app.ports} - {app.primary()})}")
-        app.await_jobs()
-        for queue in app.queues:
-            wait_for(
-                lambda queue=queue: len(queue.numbers("sent") - queue.numbers("done")) < 2, "no backlog", limit=120
-            )
     for queue in app.queues:
         (queue.directory / "slow").unlink()
+    app.await_jobs()
 
 
 @pytest.mark.long
 def test_celery_with_the_advised_option_keeps_the_job_that_it_is_fetching(app: Application) -> None:
     directory = app.directory / "retrying"
     with job_queue("celery", app.by_proxy | {"retries": True}, directory) as queue, ThreadPoolExecutor() as pool:
-        queue.await_jobs()
+        queue.await_jobs(app.at(app.primary()))
         (directory / "hold").touch()
         wait_for((directory / "held").exists)
         old_port = app.primary()
@@ -144,7 +140,7 @@ def test_celery_with_the_advised_option_keeps_the_job_that_it_is_fetching(app: A
         wait_for(lambda: "3600" in old_primary.config_get("repl-ping-replica-period").values(), "the pause", limit=120)
         (directory / "hold").unlink()
         failover.result()
-        queue.await_jobs()
+        queue.await_jobs(app.at(app.primary()))
     app.await_jobs()
 
 

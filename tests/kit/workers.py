@@ -38,8 +38,8 @@ class JobQueue:
         assert [process.poll() for process in self.processes] == [None, None], f"{self.directory.name}: {log[-2000:]}"
         assert not re.findall(r".*(?:UNBLOCKED|NOREPLICAS|READONLY|read only replica).*", log), self.directory.name
 
-    def await_jobs(self) -> None:
-        """Wait until a new job has run, and all that were sent before."""
+    def await_jobs(self, primary) -> None:
+        """Wait until a new job has run, and all that were sent before, unless Celery keeps them for a second delivery."""
 
         def numbers(name: str) -> set[str]:
             self.require_running()
@@ -48,7 +48,17 @@ class JobQueue:
         earlier = numbers("sent")
         name = self.directory.name
         wait_for(lambda: numbers("done") - earlier, f"{name} runs a new job", limit=LIMIT)
-        wait_for(lambda: earlier <= numbers("done"), f"{name} has run all jobs", limit=LIMIT)
+        wait_for(
+            lambda: earlier <= self._unacknowledged(primary) | numbers("done"), f"{name} has run all jobs", limit=LIMIT
+        )
+
+    def _unacknowledged(self, primary) -> set[str]:
+        """A Celery worker drops the jobs that it has prefetched when it reconnects. They return after an hour."""
+        numbers = set()
+        for message, _, queue in map(json.loads, primary.hvals("unacked")):
+            if queue == self.directory.name:
+                numbers.add(message["headers"]["argsrepr"].strip("(,)"))
+        return numbers
 
 
 @contextmanager

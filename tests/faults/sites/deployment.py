@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 import redis
-from redis.backoff import ConstantBackoff
+from redis.backoff import NoBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 from tests.faults.power.servers import NAME, PASSWORD, Servers, patiently
@@ -133,10 +133,10 @@ class Sites(Environment):
 
 
 class Application:
-    """Writes new keys with redis-py, which may reconnect. `gap` is the longest time between two acknowledged writes."""
+    """Writes new keys with redis-py. `gap` is the longest time between two acknowledged writes."""
 
     def __init__(self, servers, name):
-        options = {"password": PASSWORD, "socket_timeout": 20, "retry": Retry(ConstantBackoff(0.01), 3)}
+        options = {"password": PASSWORD, "socket_timeout": 20, "retry": Retry(NoBackoff(), 0)}
         if servers.sharded:
             self.client = RedisCluster(startup_nodes=[ClusterNode(*place) for place in servers.places], **options)
         else:
@@ -160,12 +160,21 @@ class Application:
             self.lost = pipeline.execute().count(None)
         self.client.close()
 
+    def _set(self, key):
+        try:
+            self.client.set(key, 1)
+        except redis.ConnectionError:
+            if isinstance(self.client, RedisCluster):
+                raise
+            # A failover closes each connection once. redis-py's own retry would not ask the Sentinels again.
+            self.client.set(key, 1)
+
     def _write(self):
         acknowledged = time.monotonic()
         while not self.stop.wait(0.01):
             key = f"{self.prefix}-{len(self.keys) + len(self.errors)}"
             try:
-                self.client.set(key, 1)
+                self._set(key)
             except (redis.RedisError, redis.exceptions.RedisClusterException) as error:
                 self.errors.append(repr(error))
                 continue

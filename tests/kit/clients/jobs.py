@@ -38,10 +38,10 @@ def job(number):
 def store_when_released(*arguments, store=QoS.append):
     """While the file `hold` exists, the worker waits between its pop of a job and the command that stores it again.
 
-    While `slow` exists, that takes most of its time.
+    While `slow` exists, that takes all of its time.
     """
     if Path("slow").exists():
-        time.sleep(0.13)
+        time.sleep(0.25)
     while Path("hold").exists():
         Path("held").touch()
         time.sleep(0.02)

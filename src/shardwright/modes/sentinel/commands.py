@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from shardwright.model.login import Login
 from shardwright.model.plan import Configure, ForceFullResync, Promote, Replicate, Step
@@ -115,6 +115,15 @@ def step_down(successor: Seat, addresses: Addresses) -> tuple[Command, ...]:
         ("EXEC",),
         RELEASE_WRITES,
     )
+
+
+def let_writes_through(closed_first: Iterable[int], pause: Command) -> tuple[Command, ...]:
+    """Close these clients, carry out the paused writes of the others, and `pause` again before they can send more.
+
+    A server resumes clients between two reads of 16 KiB. So the commands need one between them that fills several reads.
+    """
+    kills = (("CLIENT", "KILL", "ID", client) for client in closed_first)
+    return *kills, RELEASE_WRITES, ("PING", "x" * 40_000), pause
 
 
 def shorten_pause(milliseconds: int) -> tuple[Command, ...]:
