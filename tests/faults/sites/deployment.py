@@ -46,9 +46,9 @@ class Layout:
 def two_sites(lab, directory, layout):
     hosts = lab.fresh(len(layout.zones))
     far_hosts = [host for host, zone in zip(hosts, layout.zones, strict=True) if zone != NEAR]
-    with Link(far_hosts, ROUND_TRIP) as link:
-        sites = Sites(lab, directory, layout, hosts, link)
-        sites.succeed("deploy")
+    sites = Sites(lab, directory, layout, hosts, Link(far_hosts, ROUND_TRIP))
+    sites.succeed("deploy")  # behind the link, hosts can't install packages
+    with sites.link:
         yield sites
 
 
