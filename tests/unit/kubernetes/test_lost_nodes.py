@@ -87,10 +87,10 @@ class World:
             self.api, spec, read_pods(self.api, "cache"), read_claims(self.api, spec), self.platform.allowed
         )
 
-    def heal(self, shard):
+    def heal(self, shard, new_claim_after=1):
         """Returns what was deleted, and the message of the refusal."""
         new_claim = {"metadata": {"uid": "new"}, "spec": {}}
-        self.clock.after(1, lambda: self.there.put(f"{CLAIMS}/data-{LOST}", new_claim))
+        self.clock.after(new_claim_after, lambda: self.there.put(f"{CLAIMS}/data-{LOST}", new_claim))
         rollout = SimpleNamespace(lost=self.lost(), pods=read_pods(self.api, "cache"))
         session, refusal = Session(self.environment, self.platform, Request(Command.DEPLOY)), ""
         try:
@@ -163,6 +163,17 @@ def test_a_volume_is_given_up_only_if_the_survivor_was_in_step(there, monkeypatc
     assert (found, bool(refusal), bool(re.search(words, refusal))) == (deleted, bool(words), True), refusal
 
 
+def test_a_deploy_right_after_a_failover_waits_until_the_old_primary_counts_as_failed(there, monkeypatch):
+    world = World(there, FENCED)
+
+    def seen():
+        return shard(absence=Absence(100, failed=world.clock.now() >= 10))
+
+    monkeypatch.setattr(healing, "link_age", lambda *_: 100)
+    monkeypatch.setattr(healing, "survey", lambda *_, **__: [recover(seen())])
+    assert world.heal(seen(), new_claim_after=12) == (GIVEN_UP, "")
+
+
 def test_the_consent_gives_up_the_writes_of_a_survivor_that_was_behind(there, monkeypatch):
     monkeypatch.setattr(healing, "link_age", lambda *_: 160)
     assert World(there, SILENT, allowed=("fences-node", "discards-writes")).heal(shard()) == (GIVEN_UP, "")
@@ -180,6 +191,7 @@ def test_the_consent_gives_up_the_writes_of_a_survivor_that_was_behind(there, mo
 )
 def test_no_consent_gives_up_what_may_be_the_last_copy_and_the_wait_says_why(there, monkeypatch, survey, spare, words):
     monkeypatch.setattr(healing, "link_age", lambda *_: 100)
+    monkeypatch.setattr(healing, "survey", lambda *_, **__: [recover(survey)])
     world = World(there, FENCED, place="", spare=spare, allowed=("discards-writes", "loses-shard"))
     assert world.heal(survey) == ([], "")
     with pytest.raises(ShardwrightError, match=f"on node n1, which is out of service. It is kept, because .*{words}"):

@@ -14,6 +14,7 @@ from functools import cached_property, partial
 from shardwright.app.executor import execute
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.kubernetes.respread import Respread
+from shardwright.app.recovery import survey
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
@@ -33,6 +34,10 @@ from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import free_nodes
+from shardwright.waiting import Wait
+
+NOTICE_LIMIT = 40.0
+"""Seconds for the servers to mark a lost member as failed. After a failover, Sentinels start counting again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,11 +89,30 @@ class PodHealing:
 
     def replace_lost_members(self, recoveries: Sequence[Recovery], promote: Callable[[], object]) -> None:
         """See `Healing.replace_lost_members`."""
+        # A shard without a primary must not wait for its promotion.
+        if self._not_yet_failed(recoveries) and all(recovery.shard.primary.answers for recovery in recoveries):
+            wait = Wait(
+                self.platform.clock, NOTICE_LIMIT, pause=1.0, progress=self.session.progress, phase="lost nodes"
+            )
+            wait.still_missing(
+                lambda: self._not_yet_failed(survey(self.session, disks=False)),
+                "other servers still count {} as running".format,
+            )
+            recoveries = survey(self.session)
         execute(self.session, Replacement(self.platform, self.rollout, recoveries, promote))
 
     def restore_spread(self, converge: Callable[[], object]) -> None:
         """See `Healing.restore_spread`."""
         execute(self.session, Respread(self.session, self.platform, converge))
+
+    def _not_yet_failed(self, recoveries: Sequence[Recovery]) -> str:
+        """A member that is to lose its volume, and that the servers still count as running; empty if there is none."""
+        absences = {name: absence for one in recoveries for name, absence in one.shard.absences.items()}
+        for member in self.rollout.lost:
+            is_judged = member.may_run or (member.fenced and member.stranded)
+            if is_judged and member.name in absences and not absences[member.name].failed:
+                return member.name
+        return ""
 
 
 @dataclass
