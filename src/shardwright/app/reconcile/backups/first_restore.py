@@ -137,11 +137,12 @@ class FirstRestore:
 
     def _result(self) -> JobResult:
         # Once its pod runs, the wait needs no limit: each wait of the restore has its own.
-        wait = Wait(self.clock, math.inf, 1.0, 10.0, self.progress, "restore")
+        wait = Wait(self.clock, math.inf, 1.0, 2.0, self.progress, "restore")
         for waited in wait:
             if (job := self._job()) is None:
                 break
-            if job.complete:
+            # Kubernetes calls the Job complete only seconds later, when it has taken down the pod.
+            if job.complete or (job.work is not None and job.work.status == 0):
                 return (read_result(job.work.words) if job.work is not None else None) or JobResult()
             failure = failure_of(job, self.api.namespace, late=waited > START_LIMIT)
             if failure is not None and (job.finished or job.work is None):
