@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.environments import CANARY, logs_in
+from tests.kit.environments import CANARY, ROOT, logs_in
 from tests.kit.helm import Release, needs_helm
 from tests.kit.helm_backups import CLAIM, await_status, count_keys, daily, remove_with_data, write_spec
 from tests.kit.hints import advised
@@ -29,7 +29,7 @@ from tests.kit.releases import release_or_skip
 from tests.kit.sentinel_pods import MODE
 from tests.kit.tool_image import import_tool
 from tests.kit.waiting import wait_for
-from tests.released.record import check_out
+from tests.released.record import RELEASES, check_out
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800), needs_helm]
 KEYS = {f"key-{n}": random.Random(n).randbytes(10_000) for n in range(300)}
@@ -191,6 +191,32 @@ def run_job(pods: Pods, kind: str) -> str:
     return log
 
 
+def import_file(pods: Pods, dump: Path) -> tuple[int, str]:
+    """Import in the reconciler's pod. Returns the exit code and the output."""
+    script = "cat >/tmp/old.rdb && shardwright import /etc/shardwright --from /tmp/old.rdb"
+    words = (f"--namespace={pods.space}", "exec", "--stdin", "deployment/cache-reconciler", "--", "sh", "-c", script)
+    done = subprocess.run(pods.lab.kubectl_command(*words), input=dump.read_bytes(), capture_output=True, timeout=300)
+    return done.returncode, (done.stdout + done.stderr).decode()
+
+
+def test_an_import_that_needs_a_third_engine_runs_outside(pods: Pods, tool_image: str) -> None:
+    """The steps of "With Helm" in docs/import.md, from Redis 8 to Valkey."""
+    program = release_or_skip("redis", "8.8")
+    with old_server(pods.directory, program) as old:
+        fill(old)
+        wanted, dump = contents([old]), saved(old, pods.directory / "old.rdb")
+    pods.write((MODE[0], "mode: standalone"))
+    Release(pods, tool_image).run("install")
+    code, output = import_file(pods, dump)
+    assert (code, "servers' image is valkey" in output, "micromamba" in output) == (4, True, False), output
+
+    spec = pods.kubectl("exec", "deployment/cache-reconciler", "--", "cat", "/etc/shardwright/cluster.yml")
+    (pods.directory / "saved.yml").write_text(spec.replace('"direct"', '"port-forward"'))
+    code, output = pods.types(f"shardwright import saved.yml --from old.rdb --server {program}")
+    assert code == 0, output
+    assert contents([raw(pods.address(), 6379, CANARY)]) == wanted
+
+
 def test_redis_8_with_a_module_is_imported_backed_up_drilled_and_restored(pods: Pods, tool_image: str) -> None:
     """The image of shardwright has neither that engine nor the module."""
     pods.image = import_redis_8(pods.lab, pods.directory)
@@ -207,10 +233,8 @@ def test_redis_8_with_a_module_is_imported_backed_up_drilled_and_restored(pods: 
         with client_of(pods) as client:
             return client.execute_command(*words, target_nodes=client.get_node_from_key(words[1]))
 
-    script = "cat >/tmp/old.rdb && shardwright import /etc/shardwright --from /tmp/old.rdb"
-    words = (f"--namespace={pods.space}", "exec", "--stdin", "deployment/cache-reconciler", "--", "sh", "-c", script)
-    done = subprocess.run(pods.lab.kubectl_command(*words), input=dump.read_bytes(), capture_output=True, timeout=300)
-    assert (done.returncode, b"imported and compared" in done.stdout) == (0, True), (done.stdout + done.stderr).decode()
+    code, output = import_file(pods, dump)
+    assert (code, "imported and compared" in output) == (0, True), output
     assert "engine" not in pods.kubectl("get", "statefulsets", "--output=name")
     assert ask("TALLY.ADD", "tally") == 11
 
@@ -245,6 +269,9 @@ def test_a_release_of_0_4_with_tls_keeps_its_backups(pods: Pods, tool_image: str
     old, release = check_out("0.4.0", pods.directory / "0.4.0"), Release(pods, tool_image)
     record = "shardwright-0.4.0.dist-info/METADATA,,\n"  # the builder of the image reads it
     (old.with_name("shardwright-0.4.0.dist-info") / "RECORD").write_text(record)
+    module = "server/certificates.py"  # `check_out` has set its clock to 2020
+    words = ["git", "show", f"{RELEASES['0.4.0']}:src/shardwright/{module}"]
+    (old / module).write_bytes(subprocess.check_output(words, cwd=ROOT, timeout=60))
     with monkeypatch.context() as patch:
         patch.setenv("PYTHONPATH", str(old.parent))
         earlier = Release(pods, import_tool(pods.lab, pods.directory))
