@@ -168,6 +168,7 @@ def use_of(job: Path) -> tuple[float, float]:
 
 def job_seconds(pods: Pods) -> float:
     """From the start of the Job to its end, by the API server's account."""
+    pods.kubectl("wait", "job/cache-restore", "--for=condition=Complete", "--timeout=55s")
     path = "--output=jsonpath={.status.startTime} {.status.completionTime}"
     start, end = map(datetime.fromisoformat, pods.kubectl("get", "job/cache-restore", path).split())
     return (end - start).total_seconds()
