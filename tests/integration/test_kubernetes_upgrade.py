@@ -1,4 +1,4 @@
-"""A cluster that the code of 0.2.0 has deployed on Kubernetes, and then today's code."""
+"""A cluster that the code of an earlier release has deployed on Kubernetes, and then today's code."""
 
 from __future__ import annotations
 
@@ -6,13 +6,18 @@ import json
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import redis
 from tests.kit.environments import CANARY, ROOT, SHARDWRIGHT
+from tests.kit.helm import CHART, Release, needs_helm
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
+from tests.kit.sentinel_pods import MODE, SentinelPods, no_write_lost
+from tests.kit.tool_image import import_tool
 from tests.kit.writer import writing
 from tests.released.record import RELEASES, check_out
 
@@ -113,3 +118,83 @@ def test_pods_of_0_4_0_get_the_default_buffers_without_a_restart(kubernetes, tmp
         before = processes()
         code, output = pods.run("deploy")
         assert (code, backlogs(), processes()) == (0, {20}, before), output
+
+
+@pytest.fixture(scope="module")
+def release_0_4_0(kubernetes, tool_image, tmp_path_factory) -> tuple[str, str]:
+    """Its chart and its image."""
+    if subprocess.run(["git", "cat-file", "-e", RELEASES["0.4.0"]], cwd=ROOT, check=False).returncode:
+        pytest.skip("this checkout lacks the history with 0.4.0")
+    code = tmp_path_factory.mktemp("release") / "0.4.0"
+    package, program = check_out("0.4.0", code), code.with_name("shardwright")
+    metadata = package.with_name("shardwright-0.4.0.dist-info")  # the image gets the files that pip would list
+    (metadata / "RECORD").write_text("".join(f"{metadata.name}/{file.name},,\n" for file in metadata.iterdir()))
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={package.parent} exec {SHARDWRIGHT} "$@"\n')
+    program.chmod(0o755)
+    image = import_tool(kubernetes.lab, code.parent, program=program)
+    return str(code / "charts/shardwright"), image
+
+
+@contextmanager
+def keeping_writes(pods: Pods, mode: str) -> Iterator[None]:
+    if mode == "sentinel":
+        ha = SentinelPods(pods)
+        ha.find_services()
+        with ha.resolving(), no_write_lost(ha.client):
+            yield
+        return
+    with writing(6379, CANARY, pods.address(), pause=0.02) as writes:
+        yield
+    assert (writes.failed, len(writes.acknowledged) > 100) == ([], True)
+    assert lost_writes(pods.address(), writes.acknowledged) == 0
+
+
+@needs_helm
+@pytest.mark.parametrize("mode", ["cluster", "sentinel"])
+def test_a_helm_release_of_0_4_0_keeps_its_pods_data_names_and_values(
+    kubernetes, tool_image, release_0_4_0, tmp_path: Path, mode: str
+) -> None:
+    """No server restarts, and no pod asks for more, so a full node still has room for all."""
+    with pods_of(kubernetes.lab, tmp_path, import_engine(kubernetes.lab, tmp_path), f"helm-0-4-{mode}") as pods:
+
+        def back_up(job: str) -> None:
+            pods.kubectl("create", "job", job, "--from=cronjob/cache-backups")
+            done = ("wait", f"job/{job}", "--for=condition=Complete", "--timeout=150s")
+            pods.lab.kubectl(f"--namespace={pods.space}", *done, timeout=160)
+
+        def in_reconciler(*words: str) -> str:
+            return pods.kubectl("exec", "deployment/cache-reconciler", "--", *words)
+
+        def picture() -> dict[str, object]:
+            return {
+                **{name: one for name, one in frozen(pods).items() if "cache-reconciler-" not in name},
+                "spec": in_reconciler("cat", "/etc/shardwright/cluster.yml"),
+                "values": json.loads(release.finish(release.start("get", "values", "cache", "-ojson"))) | {"image": ""},
+                "containers": {
+                    *pods.kubectl("get", "pods", "-lshardwright/shard", "-ojsonpath={..containerID}").split()
+                },
+                "templates": pods.kubectl("get", "statefulsets", "-ojsonpath={..spec.template}"),
+                "requests": pods.kubectl("get", "deployment/cache-reconciler", "-ojsonpath={..resources}"),
+            }
+
+        pods.write(("engine:", "backup: {to: /backups}\nengine:"), *[MODE] * (mode == "sentinel"))
+        release = Release(pods, "")
+        values = {"clusterRole": True, "allow": ["deletes-volumes"], "backups": {"claim": {"size": "1Gi"}}}
+        release.chart, release.tool_image = release_0_4_0
+        release.run("install", limit=150, **values)
+        assert "0.4.0" in in_reconciler("shardwright", "--version")
+        assert "find_cause" not in pods.kubectl("get", "configmap/cache", "-oyaml"), "another version has deployed"
+        with keeping_writes(pods, mode):
+            back_up("before")
+            before = picture()
+            release.chart, release.tool_image = str(CHART), tool_image
+            if mode == "cluster":  # then the defaults of new values are missing
+                reuse = ("--reuse-values", f"--set=image={tool_image}", "--wait")
+                release.finish(release.start("upgrade", "cache", release.chart, *reuse))
+            else:
+                release.run("upgrade", **values)
+            back_up("after")
+        assert {name: one for name, one in picture().items() if name in before} == before
+        status = release.status()
+        assert (status["phase"], "(cluster.kubernetes.resources)" in status["warnings"]) == ("Proved", True), status
+        release.uninstall()

@@ -81,9 +81,13 @@ class SentinelPods:
         finally:
             process.kill()
         assert (process.returncode, "can4ry" in said, CANARY in said) == (0, False, False), said
+        self.find_services()
+        return said
+
+    def find_services(self) -> None:
+        """Note the addresses for `resolving`. Call it if something else has deployed."""
         found = json.loads(self.pods.kubectl("get", "services", "--output=json"))["items"]
         self.addresses = {one["metadata"]["name"]: one["spec"]["clusterIP"] for one in found}
-        return said
 
     @property
     def names(self) -> list[str]:
