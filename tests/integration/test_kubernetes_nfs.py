@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -16,13 +17,19 @@ from tests.kit.environments import CANARY
 from tests.kit.helm import Release, needs_helm
 from tests.kit.kubernetes import KubernetesCluster, KubernetesLab, worker
 from tests.kit.kubernetes.guest_node import ON_GUEST, GuestNode, guest_node
+from tests.kit.kubernetes.nfs_provisioner import PROVISIONER, provision
 from tests.kit.lab.guest import NfsServer
+from tests.kit.lab.guest_kernel import guest_kernel
+from tests.kit.official_images import import_stand_in
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.sentinel_pods import MODE
 from tests.kit.waiting import wait_for
+from tests.kit.writer import writing
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800)]
 KEYS = {f"key-{n}": f"value-{n}." for n in range(100)}
+OUTAGE = 110
+"""Seconds. The liveness probe may fail for 60."""
 NAMES = [f"filed-shard-{n}-0" for n in (1, 2, 3)]
 
 
@@ -48,6 +55,8 @@ class Site:
                 ('"5000"', '"30000"'),
             )
             yield pods
+            # A namespace with pods would stay for half of their grace period.
+            self.lab.kubectl(f"--namespace={space}", "delete", "statefulsets,pods", "--all", timeout=300)
         left = (f"namespace/{space}", f"clusterrolebinding/{space}", *(f"pv/{space}-{name}" for name in NAMES))
         self.lab.kubectl("delete", "--ignore-not-found", *left, timeout=300)
 
@@ -127,6 +136,57 @@ def test_helm_installs_on_nfs(site: Site, tool_image: str, tmp_path: Path, mode:
     site.lab.kubectl("wait", "--for=delete", f"namespace/{space}", "--timeout=290s", timeout=300)
     left = [name for name in site.lab.kubectl("get", "pv,storageclass", "--output=name").split() if space in name]
     site.lab.kubectl("delete", *left, timeout=300)
+
+
+@needs_helm
+def test_a_cluster_on_the_dynamic_class_waits_for_its_nfs_server(site: Site, tool_image: str, tmp_path: Path) -> None:
+    """As in the official images, the working directory of this one is on the volume."""
+    if not guest_kernel().is_fast:
+        pytest.skip("this User-Mode Linux is too slow for the probes of pods")
+    image = import_stand_in(site.lab, tmp_path, "debian")
+    worker.import_image(site.node, tmp_path / "debian.tar")
+    space = f"nfs-{os.urandom(2).hex()}"
+    storage = f"provisioner: {PROVISIONER}, parameters: {{server: {site.nfs.address}, share: /export}}"
+    with pods_of(site.lab, tmp_path, image, space) as pods:
+        pods.write(
+            ("engine:", "spread: none\nengine:"),
+            ("1Gi}\n", f"1Gi, {storage}}}\n{ON_GUEST}"),
+            ("aof: false", "aof: true"),
+            ('"5000"', '"15000"'),
+        )
+        release = Release(pods, tool_image)
+        install = release.start_with_values("install", "--wait", "--timeout=300s", clusterRole=True)
+        wait_for(lambda: time.sleep(1) or provision(site.lab, space, site.nfs.directory) == 6, "six volumes", 200)
+        release.finish(install)
+        assert site.node.exec("grep", "-c", " nfs4 .*,hard,", "/proc/mounts").stdout == "6\n"
+        containers = ("get", "pods", "--selector=shardwright/shard", "--output=jsonpath={..containerID}")
+        before = pods.kubectl(*containers)
+
+        with writing(6379, CANARY, pods.address(), pause=0.05) as writes:
+            wait_for(lambda: "w:50" in site.logged(), "writes on the export")
+            site.nfs.stop()
+            try:
+                time.sleep(OUTAGE)
+                status, (code, output) = release.status(), pods.run("status")
+                events = pods.kubectl("get", "events")
+            finally:
+                site.nfs.start()
+            print(status, output, events, sep="\n")
+            assert "failed liveness probe" not in events
+            release.run("upgrade", clusterRole=True)  # waits for a proof
+        assert (pods.kubectl(*containers), pods.whole()) == (before, True), release.troubles()
+        assert (lost_writes(pods.address(), writes.acknowledged), writes.misread) == (0, [])
+        with redis.RedisCluster(host=pods.address(), password=CANARY, socket_timeout=30) as client:
+            client.mset_nonatomic(KEYS)
+        wait_for(lambda: all(site.logged().count(value) == 2 for value in KEYS.values()), "both copies on the export")
+        print(f"{len(writes.acknowledged)} writes, longest gap {writes.gap:.0f} s", release.troubles())
+        assert (status["phase"] in ("Degraded", "Failed"), "waits for its disk" in status["down"]) == (True, True)
+        assert (code, "[storage-silent]" in output, "NetworkPolicy" in f"{status}{output}") == (1, True, False)
+        volumes = pods.kubectl("get", "pvc", "--output=jsonpath={..volumeName}").split()
+        release.uninstall()
+        pods.kubectl("delete", "statefulsets", "--all")
+        pods.kubectl("delete", "pods", "--all", "--force", "--grace-period=0")
+    site.lab.kubectl("delete", "--wait=false", f"storageclass/{space}-cache", *(f"pv/{name}" for name in volumes))
 
 
 def nfs_class(name: str, server: str) -> str:
