@@ -19,6 +19,10 @@ from shardwright.platforms.kubernetes.control.volumes import read_claims
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
+from shardwright.waiting import Wait
+
+CLAIMS_LIMIT = 60.0
+"""Seconds to wait until deleted claims are gone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +50,17 @@ class PodRemoval(Job[DeleteObject]):
         steps = tuple(map(DeleteObject, self.platform.objects(with_data=self._with_data)))
         return Plan((Phase("delete objects", steps),), hazards)
 
-    def carry_out(self, phase: Phase[DeleteObject], progress: PhaseProgress) -> None:  # noqa: ARG002 - as in `Job`
+    def carry_out(self, phase: Phase[DeleteObject], progress: PhaseProgress) -> None:
         """See `Job.carry_out`. The reconciler is paused first; what it has made until then is deleted, too."""
         self._reconciler_notes += before_removal(self.platform.api, self.platform.spec.name, with_data=self._with_data)
-        self.platform.remove(with_data=self._with_data)
+        platform = self.platform
+        platform.remove(with_data=self._with_data)
+        # A claim stays until its pod has ended. Until then, a deploy would take it for data.
+        if self._with_data:
+            wait = Wait(platform.clock, CLAIMS_LIMIT, pause=0.5, progress=progress.progress, phase=progress.name)
+            left = wait.still_missing(lambda: ", ".join(read_claims(platform.api, platform.spec)), "deleting {}".format)
+            if left:
+                self.session.notes.append(f"Kubernetes has not deleted {left} yet. Before you deploy: kubectl get pvc")
 
     def remarks(self, plan: Plan[DeleteObject]) -> Iterable[str]:
         """See `Job.remarks`."""
