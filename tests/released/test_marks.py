@@ -202,4 +202,12 @@ def test_a_cluster_with_all_marks_starts_with_its_keys_and_without_a_consent(pro
         guarded.shardwright("deploy", "guarded")
         with guarded.client() as cluster:
             assert {key: cluster.get(key) for key in cluster.scan_iter("key:*")} == KEYS
-            assert cluster.dbsize(target_nodes=cluster.REPLICAS) == len(KEYS)
+            # CLUSTER SLOTS leaves out replicas whose offset is still 0, so the client may not know them.
+            login = cluster.get_default_node().redis_connection.connection_pool
+            keys = 0
+            for port in GUARDED_PORTS:
+                connection = login.connection_class(**login.connection_kwargs | {"port": port})
+                connection.send_command("DBSIZE")
+                keys += connection.read_response()
+                connection.disconnect()
+            assert keys == 2 * len(KEYS)
