@@ -50,7 +50,7 @@ class PodRemoval(Job[DeleteObject]):
         steps = tuple(map(DeleteObject, self.platform.objects(with_data=self._with_data)))
         return Plan((Phase("delete objects", steps),), hazards)
 
-    def carry_out(self, phase: Phase[DeleteObject], progress: PhaseProgress) -> None:
+    def carry_out(self, phase: Phase[DeleteObject], progress: PhaseProgress) -> None:  # noqa: ARG002 - as in `Job`
         """See `Job.carry_out`. The reconciler is paused first; what it has made until then is deleted, too."""
         self._reconciler_notes += before_removal(self.platform.api, self.platform.spec.name, with_data=self._with_data)
         platform = self.platform
