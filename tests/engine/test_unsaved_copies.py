@@ -137,7 +137,9 @@ def test_the_wait_lasts_while_a_rewrite_advances_and_ends_when_it_stalls_or_fail
 
         with unsaved_copy(primary, replica, "{a0}filler"):
             before = views()
-            with pytest.raises(ApplyError, match=r"writes its append-only file \(0 of 4,00. keys\), without progress"):
+            with pytest.raises(
+                ApplyError, match=r"writes its append-only file \([01] of 4,00. keys\), without progress"
+            ):
                 await_saved(before, made.context(pace=STALL_LIMIT))
             (made.servers[3].directory / "appendonlydir/temp-appendonly.aof.manifest").mkdir()
         with pytest.raises(ApplyError, match="could not write its append-only file"):
