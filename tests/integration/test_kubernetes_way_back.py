@@ -196,10 +196,10 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
             code, printed = pods.types(f"shardwright {line}")
             assert code == 0, printed
 
-        def refuses(words: str) -> None:
+        def refuses(words: str, *options: str) -> None:
             before = pods.written()
             for verb in ("plan", "deploy"):
-                code, printed = pods.run(verb)
+                code, printed = pods.run(verb, *options)
                 assert (code, words in printed, pods.written() == before) == (4, True, True), printed
 
         alone, labelled = ("engine:", "mode: standalone\nengine:"), ("  storage:", "  labels: {team: a}\n  storage:")
@@ -225,4 +225,5 @@ def test_one_pod_is_refused_before_anything_is_written_and_the_steps_keep_its_ke
         refuses("--allow moves-most-slots")
         exposed = ("  storage:", "  expose: {type: NodePort, sourceRanges: [10.0.0.0/8]}\n  storage:")
         pods.write(cluster, labelled, exposed)
-        refuses("--allow restarts-without-replica")
+        refuses("--allow redirects-clients")
+        refuses("- restarts-without-replica:", "--allow", "redirects-clients")
