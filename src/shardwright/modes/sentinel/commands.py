@@ -52,10 +52,9 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
     name = topology.primary_name
     match step:
         case Replicate(node=node, primary=primary):
-            at = addresses.endpoint(primary)
             own = config_set(ANNOUNCED_IP, addresses.endpoint(node).host)  # see _DETACH
             # A run that died during a failover has left the old primary paused.
-            return own, ("REPLICAOF", at.host, at.port), SAVE_SETTINGS, RELEASE_WRITES
+            return own, *follow(primary, addresses), RELEASE_WRITES
         case ForceFullResync(primary=primary):
             # As a primary, it starts a history of its own. In the transaction, no client or Sentinel sees that role.
             at = addresses.endpoint(primary)
@@ -96,7 +95,7 @@ def set_option(name: str, option: str, value: str | int) -> Command:
 
 
 def follow(primary: Seat, addresses: Addresses) -> tuple[Command, ...]:
-    """Give a replica another primary."""
+    """Make a server a replica of `primary`, also after its next start."""
     at = addresses.endpoint(primary)
     return ("REPLICAOF", at.host, at.port), SAVE_SETTINGS
 
@@ -106,11 +105,9 @@ def step_down(successor: Seat, addresses: Addresses) -> tuple[Command, ...]:
 
     This closes its client connections: they must find the new primary. In the transaction, none gets an error reply.
     """
-    at = addresses.endpoint(successor)
     return (
         ("MULTI",),
-        ("REPLICAOF", at.host, at.port),
-        ("CONFIG", "REWRITE"),
+        *follow(successor, addresses),
         *CLOSE_CLIENTS,
         ("EXEC",),
         RELEASE_WRITES,
