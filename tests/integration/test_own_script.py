@@ -105,6 +105,11 @@ def error_codes(result):
     return re.findall(r"\[([a-z-]+)\]", result.err.partition("ERROR")[2])[:1]
 
 
+def without_estimates(plan):
+    """Each preview measures the round trip to the servers, and a busy machine makes them seem far away."""
+    return re.sub(r"about [\d.]+ s", "about N s", plan)
+
+
 def answering(local):
     ports = []
     for port in local.ports:
@@ -239,7 +244,7 @@ server.shell(f"echo {' '.join(cache.urls)} >>changed", _if=cache.did_change)
         plan = running.shardwright("plan", "cluster.yml", "--full")
         declined = asking(running, script, typed="no\n")
         assert "maxmemory-samples" in plan.out, plan
-        assert declined.out == plan.out, declined
+        assert without_estimates(declined.out) == without_estimates(plan.out)
         assert declined.code == 0, declined
         assert setting(running, "maxmemory-samples") != {"8"}
         assert not log.exists()
