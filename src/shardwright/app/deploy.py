@@ -15,13 +15,13 @@ from shardwright.app import recovery, server_plan
 from shardwright.app.idle_imports import importing_when_idle
 from shardwright.app.preview import Preview
 from shardwright.app.proof import prove
-from shardwright.app.refusals import as_one, collected, leave_servers_in_reach
 from shardwright.app.saved_data import save_moved_data
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
 from shardwright.model.consent import asks_for, missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.refusals import as_one, collected, leave_servers_in_reach
 from shardwright.model.report import Finding
 from shardwright.model.run import Command
 from shardwright.model.saved_plan import SavedPlan

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from shardwright.app.refusals import collected
 from shardwright.app.session import Session
 from shardwright.errors import ServersSilent, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.refusals import collected
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
 from shardwright.ports import Supervisor

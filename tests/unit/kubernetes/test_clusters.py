@@ -6,6 +6,7 @@ import re
 import subprocess
 from base64 import b64encode
 from contextlib import nullcontext
+from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 
@@ -182,7 +183,8 @@ def test_the_configuration_keeps_appendonly_until_the_servers_are_switched() -> 
         platform = KubernetesPlatform(
             known.spec, api, clock, next(iter(known.mode.processes.values())), creates_pods=True
         )
-        platform.prepare(platform.inspect(), tuple)
+        platform.prepare(platform.inspect(refusals := []), tuple)
+        assert refusals == []
         assert said() == ["# appendonly is being switched", "appendonly no"]
         platform.delete_emptied_pods(Report("cache", "valkey", (), ()))
         assert said() == ["appendonly yes"]
@@ -205,6 +207,30 @@ def test_a_class_that_deletes_data_with_its_claims_needs_consent() -> None:
         assert check_class(api, spec, (), {}) == ()
 
 
+def refusals_of(platform, there):
+    before = deepcopy(there.objects)
+    platform.inspect(refusals := [])
+    assert there.objects == before
+    return refusals
+
+
+@pytest.mark.parametrize(
+    ("before", "code"), [("port 7000", "pod-port-changed"), ("port 0\ntls-port 6379", "tls-changed")]
+)
+def test_one_inspection_finds_independent_refusals_but_not_their_consequences(before, code):
+    with api_server() as there:
+        ours = {"labels": OURS}
+        there.put("/api/v1/namespaces/pods/configmaps/cache", {"metadata": ours, "data": {"server.conf": before}})
+        there.put("/api/v1/namespaces/pods/services/cache", {"metadata": {}})
+        api, known = Api(there.login, "", VirtualClock()), environment()
+        platform = KubernetesPlatform(known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())))
+        assert [refusal.code for refusal in refusals_of(platform, there)] == [
+            "storage-class-missing",
+            code,
+            "object-of-another",
+        ]
+
+
 def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> None:
     with api_server() as there:
         claims, path = "/api/v1/persistentvolumeclaims", "/api/v1/namespaces/pods/persistentvolumeclaims"
@@ -213,16 +239,16 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
         platform = KubernetesPlatform(
             known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())), creates_pods=True
         )
-        with pytest.raises(ShardwrightError, match="cache has its data in namespace old") as refused:
-            platform.inspect()
-        assert ("allow=starts-second-cluster" in refused.value.hint, writes(there)) == (True, [])
+        consent, no_class = refusals_of(platform, there)
+        assert "cache has its data in namespace old" in consent.message
+        assert "allow=starts-second-cluster" in consent.hint
+        assert no_class.code == "storage-class-missing"
         refuse_second_cluster(api, known.spec, ("starts-second-cluster",))
         there.starting = 1  # this user may only list claims in one namespace
         assert [one.code for one in refuse_second_cluster(api, known.spec, ())] == ["namespaces-unknown"]
         assert there.asked[-1] == f"GET {claims}"
         there.put(f"{path}/data-cache-shard-1-0", {"spec": {}})
-        with pytest.raises(ShardwrightError, match="no default StorageClass"):
-            platform.inspect()
+        assert [refusal.code for refusal in refusals_of(platform, there)] == ["storage-class-missing"]
 
 
 def test_a_release_needs_no_consent_beside_one_in_another_namespace() -> None:
@@ -233,8 +259,7 @@ def test_a_release_needs_no_consent_beside_one_in_another_namespace() -> None:
         )
         api, known = Api(there.login, "", VirtualClock()), environment()
         platform = KubernetesPlatform(known.spec, api, VirtualClock(), next(iter(known.mode.processes.values())))
-        with pytest.raises(ShardwrightError, match="no default StorageClass"):  # the next check
-            platform.inspect()
+        assert [refusal.code for refusal in refusals_of(platform, there)] == ["storage-class-missing"]
 
 
 def test_two_clusters_of_one_name_never_share_the_directories_of_an_export() -> None:

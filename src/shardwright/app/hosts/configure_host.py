@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from shardwright.app.hosts import check_passwords, nodes_conf_copies
-from shardwright.app.refusals import is_about_an_edit, leave_servers_in_reach
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.refusals import is_about_an_edit, leave_servers_in_reach
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.changes.actions import ReloadManager, StartInstances
 from shardwright.platforms.hosts.changes.plan import Change, Stage

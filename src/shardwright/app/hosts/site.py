@@ -17,7 +17,6 @@ from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
-from shardwright.app.refusals import is_about_an_edit
 from shardwright.app.session import NewSession
 from shardwright.errors import ShardwrightError, merged
 from shardwright.model.consent import missing_consent
@@ -27,6 +26,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.process import server_of
 from shardwright.model.progress import reporting
+from shardwright.model.refusals import is_about_an_edit
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat

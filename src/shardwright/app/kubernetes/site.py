@@ -26,6 +26,7 @@ from shardwright.model.key_record import read_record
 from shardwright.model.placement import HostResources, PlaceForecast
 from shardwright.model.plan import Hazard
 from shardwright.model.process import beside, server_of
+from shardwright.model.refusals import as_one, collected
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
@@ -133,15 +134,20 @@ class PodSite:
             environment = _with_certificates(replace(environment, spec=spec), self.session.request, self.platform.api)
             self.platform.use_addresses(spec, environment.certificates)
             self.session.use(environment, self.platform)
-        refuse_unnamed_hosts(spec, self.platform.needs, environment.in_secret)
-        if self.session.request.plan is not None or self.session.request.out is not None:
+        request = self.session.request
+        if request.plan is not None or request.out is not None:
             self.outside.require_deployed(spec)
-        self._rollout, self._unchanged = self.platform.inspect(), True
-        if not self.session.request.restart and (
-            pods := pods_without_sentinel(self.platform.needs, self._rollout.pods.values())
-        ):
-            text = f"{pods[0].name} gets its Sentinel only by a restart, and this run may restart nothing"
-            raise PlanError("option-refused", text, hint="leave out restart=no")
+        refusals: list[ShardwrightError] = []
+        with collected(refusals):
+            refuse_unnamed_hosts(spec, self.platform.needs, environment.in_secret)
+        if (rollout := self.platform.inspect(refusals)) is not None:
+            self._rollout, self._unchanged = rollout, True
+            pods = pods_without_sentinel(self.platform.needs, rollout.pods.values())
+            if pods and not request.restart:
+                text = f"{pods[0].name} gets its Sentinel only by a restart, and this run may restart nothing"
+                refusals.append(PlanError("option-refused", text, hint="leave out restart=no"))
+        if refusals:
+            raise as_one(refusals)
 
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""

@@ -15,8 +15,9 @@ from shardwright.app.reconcile.schedule import PRIMARY, REPLICA, Member
 from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.session import Session
-from shardwright.model.consent import ConsentError
+from shardwright.errors import PlanError
 from shardwright.model.progress import Progress
+from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.modes.run_context import RunContext
@@ -94,8 +95,10 @@ class _UnattendedDeploy(Deploy):
         refuse_empty_start(self.api, self.volumes, self.session)
         try:
             super().inspect()
-        except ConsentError:  # nobody may answer for days
-            self.repairs.make()
+        except PlanError as refusal:
+            # Nobody may answer for days.
+            if leave_servers_in_reach(refusal.parts):
+                self.repairs.make()
             raise
 
     def survey(self) -> None:

@@ -8,7 +8,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from shardwright.adapters.bounded_stream import Connect
-from shardwright.errors import ApplyError, ObservationError, PlanError
+from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
 from shardwright.model.certificates import Certificates
 from shardwright.model.consent import missing_consent
 from shardwright.model.drift import Truth
@@ -18,6 +18,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.process import Needs, Process
 from shardwright.model.progress import Progress, no_progress, reporting
+from shardwright.model.refusals import collected
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control import client_service, readiness, watch_pods
@@ -116,7 +117,7 @@ _OF_PODS = ("StatefulSet", "Service")
 
 @dataclass(frozen=True, slots=True)
 class Rollout:
-    """What a deploy has decided to write, after all of its checks.
+    """What a deploy has decided to write.
 
     Attributes:
         pods: the pods before it, by name.
@@ -486,29 +487,66 @@ class KubernetesPlatform:
         self.spec, self.certificates = spec, certificates
         vars(self).pop("_policies", None)  # they have a copy of the spec
 
-    def inspect(self) -> Rollout:
-        """Decide what a deploy writes. Changes nothing.
+    def inspect(self, refusals: list[ShardwrightError]) -> Rollout | None:
+        """Decide what a deploy writes, and add all reasons against it to `refusals`. Changes nothing.
+
+        With refusals, the result only serves to find more of them. It is None if one of them prevents the decision.
 
         Raises:
-            ShardwrightError: the deploy is refused, or the API server rejects a request.
+            ShardwrightError: the cluster is stopped, or the API server rejects a request.
         """
         refuse_stopped(self.api, self.spec.name)
         pods = read_pods(self.api, self.spec.name)
         claims = read_claims(self.api, self.spec)
-        refuse_other_mode(
-            self.spec, claims or [f"data-{name}" for name, pod in pods.items() if pod.empty_dir and not pod.leaving]
-        )
-        refuse_other_storage(self.spec, pods, claims)
-        refuse_shrinking(self.needs, pods, claims)
-        require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
-        refuse_image_change(pods.values(), pods_of(self.spec).image, self.allowed)
-        refuse_old_engine(self.spec, self.needs, pods.values())
+        with collected(refusals):
+            refuse_image_change(pods.values(), pods_of(self.spec).image, self.allowed)
+        with collected(refusals):
+            refuse_old_engine(self.spec, self.needs, pods.values())
+        # A refusal that is raised in this block ends it: the later checks would only report its consequences.
+        with collected(refusals):
+            in_memory = [f"data-{name}" for name, pod in pods.items() if pod.empty_dir and not pod.leaving]
+            refuse_other_mode(self.spec, claims or in_memory)
+            refuse_other_storage(self.spec, pods, claims)
+            refuse_shrinking(self.needs, pods, claims)
+            require_rights(self.api, forwards=pods_of(self.spec).access is not Access.DIRECT)
+            refuse_half_restored(self.api, self.spec)
+            self._check_volumes(claims, refusals)
+            files = (self.api.get("ConfigMap", self.spec.name) or {}).get("data") or {}
+            self._check_configuration(files, pods.values(), refusals)
+            self._remember_lines(files.get("server.conf", ""))
+            return self._plan_rollout(pods, claims, refusals)
+        return None
+
+    def _check_volumes(self, claims: Mapping[str, Object], refusals: list[ShardwrightError]) -> None:
         self._volumes = () if self.unattended else tuple(reconciler_findings(self.api, self.spec.name))
         if not claims and not pods_of(self.spec).empty_dir:
             of_chart = has_release(self.api, self.spec.name)
-            self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed, of_chart=of_chart)
-        self._volumes += check_class(self.api, self.spec, self.allowed, claims)
-        self._remember_lines(pods.values())
+            with collected(refusals):
+                self._volumes += refuse_second_cluster(self.api, self.spec, self.allowed, of_chart=of_chart)
+        with collected(refusals):
+            self._volumes += check_class(self.api, self.spec, self.allowed, claims)
+
+    def _check_configuration(
+        self, files: Mapping[str, str], pods: Collection[PodState], refusals: list[ShardwrightError]
+    ) -> None:
+        """Judge the change from the `files` that the ConfigMap has now."""
+        before, wanted = files.get("server.conf", ""), public_configuration(self.spec, self.processes)
+        # Turning TLS on or off always changes the ports. That is one reason, not two.
+        with collected(refusals):
+            refuse_other_encryption(before, wanted)
+            refuse_port_change(before, wanted)
+        with collected(refusals):
+            refuse_redirection(self.spec, self.needs, files.get(KEY, ""), pods, self.allowed)
+        if self.certificates is not None:
+            with collected(refusals):
+                refuse_other_ca(self.api, self.spec.name, self.certificates)
+        for pod in pods_without_sentinel(self.needs, pods):
+            with collected(refusals):
+                require_restart_consent(pod, values_of(before), self.allowed)
+
+    def _plan_rollout(
+        self, pods: Mapping[str, PodState], claims: Mapping[str, Object], refusals: list[ShardwrightError]
+    ) -> Rollout:
         members = self._members(claims)
         if members != wanted_members(self.spec):
             # `delete_emptied_pods` writes these at the end. Check whether that is allowed before anything is written.
@@ -522,7 +560,8 @@ class KubernetesPlatform:
         adopting = adopting_pods(names, pods, self.allowed)
         objects = (*changed_claims(self.spec, claims), *with_volume_consent(made, adopting))
         changes = compare(self.api, objects, self.allowed)
-        self._refuse_low_memory(pods, made, changes)
+        with collected(refusals):
+            self._refuse_low_memory(pods, made, changes)
         lost = lost_members(self.api, self.spec, pods, claims, self.allowed)
         if refusal := missing_fence([member for member in lost if member.may_run and not member.overdue]):
             raise refusal
@@ -672,22 +711,12 @@ class KubernetesPlatform:
         made = self._manifests(wanted_members(self.spec))
         return (*changed_claims(self.spec, read_claims(self.api, self.spec)), *made)
 
-    def _remember_lines(self, pods: Collection[PodState]) -> None:
+    def _remember_lines(self, before: str) -> None:
         """Remember the current configuration before it is overwritten.
 
         Settings that the new one no longer has must return to their defaults. `appendonly` keeps its value until the
         servers are switched live.
         """
-        refuse_half_restored(self.api, self.spec)
-        found = self.api.get("ConfigMap", self.spec.name) or {}
-        before = (found.get("data") or {}).get("server.conf", "")
-        refuse_other_encryption(before, public_configuration(self.spec, self.processes))
-        refuse_port_change(before, public_configuration(self.spec, self.processes))
-        refuse_redirection(self.spec, self.needs, (found.get("data") or {}).get(KEY, ""), pods, self.allowed)
-        if self.certificates is not None:
-            refuse_other_ca(self.api, self.spec.name, self.certificates)
-        for pod in pods_without_sentinel(self.needs, pods):
-            require_restart_consent(pod, values_of(before), self.allowed)
         self._named = start_lines(before)
         wished = appendonly_of(public_configuration(self.spec, self.processes))
         self._appendonly = "" if appendonly_of(before) == wished else appendonly_of(before)

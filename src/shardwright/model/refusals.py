@@ -11,7 +11,17 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 
 _IN_PLACE = frozenset(
-    {"hazard-not-allowed", "layout-changed", "mount-hides-data", "mount-in-use", "primary-renamed", "user-changed"}
+    {
+        "hazard-not-allowed",
+        "layout-changed",
+        "mount-hides-data",
+        "mount-in-use",
+        "outside-certificate",
+        "pod-memory-low",
+        "primary-renamed",
+        "storage-class-missing",
+        "user-changed",
+    }
 )
 """After these edits, the servers still answer where `cluster.yml` expects them."""
 _OUT_OF_REACH = frozenset(
