@@ -1,4 +1,4 @@
-"""One way to wait, to report a phase, to preview and to refuse. Each exception is listed, or says why."""
+"""One way to wait, to work in parallel, to report a phase, to preview and to refuse. Each exception is listed, or says why."""
 
 from __future__ import annotations
 
@@ -27,6 +27,11 @@ READERS_OF_MESSAGES = {
     "frontends/pyinfra/inventory.py": "the words of pyinfra's login",
     "report/terminal.py": "leaves out a subject that it would print twice",
     "report/text.py": "leaves out a warning that it would print twice",
+}
+POOLS = {
+    "adapters/resp.py": "a new thread for each exchange would slow every slot move down",
+    "imports/control/batches.py": "even after a signal, a source's transport must be free for the cleanup",
+    "imports/control/source.py": "reads one batch ahead, while the caller works",
 }
 SEARCHES = {"partition", "rpartition", "removeprefix", "removesuffix", "startswith", "endswith", "split", "replace"}
 PATTERNS = {"search", "match", "fullmatch", "sub", "findall"}
@@ -61,6 +66,11 @@ def test_a_sleep_outside_of_a_wait_says_why():
     for source, number in sleeps:
         before, line = (SRC / "shardwright" / source).read_text(encoding="utf-8").splitlines()[number - 2 : number]
         assert "  # " in line or re.match(r" *# ", before), f"{source}:{number}: use Wait, or give the reason"
+
+
+def test_parallel_work_uses_run_parallel():
+    names = ((source, node) for source, node in nodes() if isinstance(node, ast.alias))
+    assert {source for source, node in names if node.name.endswith(("PoolExecutor", "futures"))} == POOLS.keys()
 
 
 def test_only_reporting_starts_a_phase():

@@ -83,7 +83,14 @@ def is_in(source: str, places: list[str]) -> bool:
 
 def is_pure(source: str) -> bool:
     """All but `app`, `adapters`, the front ends, what reports write, and what a mode or a platform keeps under `control`."""
-    acting = ("shardwright/app/", "shardwright/adapters/", "shardwright/frontends/", *WRITERS, *READERS)
+    acting = (
+        "shardwright/app/",
+        "shardwright/adapters/",
+        "shardwright/frontends/",
+        "shardwright/parallel.py",
+        *WRITERS,
+        *READERS,
+    )
     return not source.startswith(acting) and "/control/" not in source
 
 
@@ -126,7 +133,7 @@ def test_pure_code_imports_no_module_with_effects() -> None:
     """Only the modules that put a mode together may."""
     joining = {f"shardwright/modes/{name}.py" for name in ("cluster/mode", "sentinel/mode", "run_context")}
     nodes = ((s, node) for s in SOURCES if is_pure(s) for node in ast.walk(tree(s)) if isinstance(node, ast.ImportFrom))
-    assert {s for s, node in nodes if "control" in (node.module or "").split(".")} == joining
+    assert {s for s, node in nodes if {"control", "parallel"} & {*(node.module or "").split(".")}} == joining
 
 
 def test_modes_import_no_hosts_and_plans_hold_no_addresses() -> None:

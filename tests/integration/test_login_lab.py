@@ -16,10 +16,10 @@ from shardwright.app.hosts.hosts_over_ssh import open_connections
 from shardwright.errors import ObservationError
 from shardwright.frontends.pyinfra.connections import ssh_data
 from shardwright.model.secret import Secret
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.bootstrap import boot_line
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.spec.jump_host import through
 from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product, Ssh

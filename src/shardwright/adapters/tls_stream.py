@@ -12,7 +12,6 @@ import ssl
 import tempfile
 import time
 from collections.abc import Callable, Collection
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from threading import Lock
@@ -23,6 +22,7 @@ from shardwright.errors import ObservationError
 from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
+from shardwright.parallel import run_parallel
 from shardwright.ports import Addresses
 
 T = TypeVar("T")
@@ -217,11 +217,8 @@ class TlsConnector:
 
         Servers that show none are left out.
         """
-        if not seats:
-            return {}
-        with ThreadPoolExecutor(min(len(seats), MOST_AT_ONCE)) as pool:
-            shown = pool.map(self._shown, seats)
-            return {seat: pem for seat, pem in zip(seats, shown, strict=True) if pem}
+        shown = run_parallel(self._shown, seats, limit=MOST_AT_ONCE)
+        return {seat: pem for seat, pem in zip(seats, shown, strict=True) if pem}
 
     def _shown(self, seat: Seat) -> str:
         try:

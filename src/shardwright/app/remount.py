@@ -18,9 +18,9 @@ from shardwright.app.session import Session
 from shardwright.model.plan import Hazard, Phase, Plan, Step
 from shardwright.model.progress import PhaseProgress
 from shardwright.modes.mode import Maintenance
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.state.preflight import blind_spot
 from shardwright.platforms.hosts.storage.stale_mounts import lost_directories, remount_changes, running_on_stale
 

@@ -11,8 +11,8 @@ from tests.unit.ansible.conftest import Scripted, in_shell, on
 from shardwright.errors import ObservationError
 from shardwright.frontends.ansible import connections
 from shardwright.frontends.ansible.play import NoConnection
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.control.parallel import run_parallel
 
 PARTS = [os.urandom(100_000) for _ in range(9)]
 

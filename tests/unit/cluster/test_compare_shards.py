@@ -9,7 +9,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.compare_keys import ComparisonError, KeyComparison
-from shardwright.modes.replication.control.compare_shards import side_by_side
+from shardwright.modes.replication.control.compare_replicas import compare_shards
 
 
 def comparisons(*primaries):
@@ -27,7 +27,7 @@ def test_shards_run_at_the_same_time_and_their_replicas_in_turn():
         comparison.read = comparison.total = 7
         busy.remove(comparison.primary)
 
-    side_by_side(comparisons("a", "a", "b", "b"), run, PhaseProgress(events.append, "compare"))
+    compare_shards(comparisons("a", "a", "b", "b"), run, PhaseProgress(events.append, "compare"))
     assert (events[-1].done, events[-1].of) == (28, 28)
 
 
@@ -50,5 +50,7 @@ def test_after_an_exception_no_comparison_sends_another_command(where):
         return errors.append(str(caught.value))
 
     with pytest.raises(KeyboardInterrupt):
-        side_by_side([first, second], run, PhaseProgress(interrupt if where == "caller" else lambda _: None, "compare"))
+        compare_shards(
+            [first, second], run, PhaseProgress(interrupt if where == "caller" else lambda _: None, "compare")
+        )
     wait_for(lambda: errors == ["the run has ended"], "the other comparison has ended")

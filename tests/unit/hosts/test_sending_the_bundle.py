@@ -10,6 +10,7 @@ import pytest
 from tests.kit.local_shell import local_shell
 
 from shardwright.adapters.ssh import send_all
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import BundleSource
 from shardwright.platforms.hosts.bootstrap import BEGINS, Root
 from shardwright.platforms.hosts.changes.actions import InstallBundle, ReloadManager
@@ -17,7 +18,6 @@ from shardwright.platforms.hosts.changes.change_script import batch_script, read
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.control.host_access import attachment_of
 from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.spec.model import HostSpec
 
 HOST = HostSpec("h1", "127.0.0.1", (6379,), connect="@local")

@@ -283,11 +283,11 @@ def test_close_ends_every_thread_and_socket(connect, monkeypatch):
 
     def ask(api):
         with suppress(ShardwrightError):
-            api.at_once(lambda name: api.get("Pod", name), ["silent"])
+            api.run_parallel(lambda name: api.get("Pod", name), ["silent"])
 
     def use(server):
         api, asked = Api(server.login, "", VirtualClock()), len(server.requests)
-        api.at_once(lambda name: api.get("Pod", name), "abcdefgh")
+        api.run_parallel(lambda name: api.get("Pod", name), "abcdefgh")
         connect(api).close()
         threading.Thread(target=read, args=(connect(api),), daemon=True).start()
         threading.Thread(target=list, args=(api.watch("Pod", "", "1", FOR_EVER),), daemon=True).start()

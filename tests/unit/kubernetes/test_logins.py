@@ -320,7 +320,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.platforms.kubernetes.control import api, kubeconfig
 assert sys.modules["gevent.monkey"].is_module_patched("ssl") and "kubernetes" not in sys.modules
 client = api.Api(partial(kubeconfig.login, "", ""), "", RealClock())
-print(client.at_once(client.objects, ["Pod", "Secret"]), list(client.watch("Pod", "", "", 1)))
+print(client.run_parallel(client.objects, ["Pod", "Secret"]), list(client.watch("Pod", "", "", 1)))
 client.close()
 """
     done = subprocess.run([sys.executable, "-c", program], stdin=subprocess.DEVNULL, capture_output=True, timeout=200)

@@ -51,7 +51,7 @@ class FrozenApi:
     def delete(self, *_, **__):
         return True
 
-    def at_once(self, work, items):
+    def run_parallel(self, work, items):
         return [*map(work, items)]
 
     def assert_looked(self, *, until, first_pause, longest_pause):

@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from shardwright.adapters import run_metadata
+from shardwright.app.backup.copy_attempt import CopyAttempt
 from shardwright.app.backup.data_access import (
     finish_restore,
     has_restore_marker,
@@ -25,7 +26,6 @@ from shardwright.app.backup.data_access import (
 )
 from shardwright.app.backup.local_engine import LocalEngine
 from shardwright.app.backup.owner import owner_of
-from shardwright.app.backup.side_by_side import SideBySide
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import (
     ask,
@@ -177,7 +177,7 @@ class _Copying:
         After a snapshot that was not complete, servers take turns: too many at once may have been the cause.
 
         Raises:
-            ShardwrightError: ``backup-slots-moved``, or see `SideBySide.copy`.
+            ShardwrightError: ``backup-slots-moved``, or see `CopyAttempt.copy`.
         """
         self._resume(sources)
         alone = False
@@ -185,7 +185,7 @@ class _Copying:
             pairs = zip(sources.steps, sources.shards, strict=True)
             missing = [(step, shard) for step, shard in pairs if shard.name not in self._snapshots]
             copied = partial(self._add, _ownership(sources.shards))
-            attempt = SideBySide(self.session, self.context, self.writer, self.engine, copied, last_try=not tries_left)
+            attempt = CopyAttempt(self.session, self.context, self.writer, self.engine, copied, last_try=not tries_left)
             attempt.copy(missing, sources.forks, alone=alone)
             shards_now = self._settled_shards()
             if not attempt.failed and _ownership(sources.shards) == _ownership(shards_now):

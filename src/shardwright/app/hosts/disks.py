@@ -16,11 +16,11 @@ from shardwright.model.disk import Disk
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.script_output import Output
 from shardwright.model.seat import Seat
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
 from shardwright.platforms.hosts.changes.power import is_busy
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.data_directories import unreadable_disk
 from shardwright.platforms.hosts.state.running_instances import is_running

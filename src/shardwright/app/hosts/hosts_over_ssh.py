@@ -142,8 +142,8 @@ def measure_storage(environment: Environment) -> tuple[tuple[StorageState, tuple
         ObservationError: a host or its storage does not answer.
     """
     require_hosts(environment)
+    from shardwright.parallel import run_parallel
     from shardwright.platforms.hosts.control.check_storage import fsync_of, measure_host
-    from shardwright.platforms.hosts.control.parallel import run_parallel
     from shardwright.platforms.hosts.storage.verdict import judge, outage
 
     with host_access(environment) as access:

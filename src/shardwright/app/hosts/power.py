@@ -12,13 +12,13 @@ from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import listed
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.changes import power
 from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection, unreadable
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels

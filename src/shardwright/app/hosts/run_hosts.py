@@ -12,10 +12,10 @@ from shardwright.errors import ShardwrightError, merged
 from shardwright.model.plan import Phase
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.wording import count
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.changes import batch_limits
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 
 Wanted = Callable[[HostInspection], Sequence[Change]]
 """Decides the changes on one host."""

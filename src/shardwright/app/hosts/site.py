@@ -32,6 +32,7 @@ from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
 from shardwright.modes.mode import RunResult
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes.actions import InstallPackages
 from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program, with_coming_program
@@ -47,7 +48,6 @@ from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.key_record import write_key_record
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.lock_scope import folder_key
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
 from shardwright.platforms.hosts.control.try_guards import try_guards

@@ -207,11 +207,11 @@ class Volumes:
                 disk = Disk() if "empty" in lines else Disk(unknown=_reason(lines))
             return replace(disk, running=not disk.unknown and name in self._pods and self._pods[name].answers)
 
-        return dict(zip(places, self.platform.api.at_once(survey, places), strict=True))
+        return dict(zip(places, self.platform.api.run_parallel(survey, places), strict=True))
 
     def _change(self, mounts: DiskPods, mark: MarkVerb, verb: DiskVerb | None) -> None:
         places = mounts.running
-        outputs = self.platform.api.at_once(lambda name: self._run(name, places[name], mark, verb), places)
+        outputs = self.platform.api.run_parallel(lambda name: self._run(name, places[name], mark, verb), places)
         for name, lines in zip(places, outputs, strict=True):
             if "done" not in lines and "empty" not in lines:
                 raise _not_moved(name, _reason(lines))
@@ -252,7 +252,7 @@ class Volumes:
         self.platform.write_templates()
         api = self.platform.api
         pods = [pod for name, pod in read_pods(api, self.platform.spec.name).items() if name in names]
-        api.at_once(lambda pod: api.delete("Pod", pod.name, pod.uid, **options), pods)
+        api.run_parallel(lambda pod: api.delete("Pod", pod.name, pod.uid, **options), pods)
         return {pod.uid for pod in pods}
 
     def _await_end(self, ids: Collection[str]) -> None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
 
@@ -17,6 +16,7 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import Needs
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
+from shardwright.parallel import run_parallel
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.apply_manifests import ObjectChange
 from shardwright.platforms.kubernetes.control.outer_services import (
@@ -141,8 +141,8 @@ class Outside:
         for _ in wait:
             if not closed or excluded_address(expose, closed[0]):
                 return
-            with ThreadPoolExecutor(MOST_AT_ONCE) as pool:
-                closed = [one for one, is_open in zip(closed, pool.map(_is_open, closed), strict=True) if not is_open]
+            results = run_parallel(_is_open, closed, limit=MOST_AT_ONCE)
+            closed = [one for one, is_open in zip(closed, results, strict=True) if not is_open]
             if not closed:
                 return
             wait.tell(f"{closed[0]} accepts no connection from this machine yet", total - len(closed), total)

@@ -7,12 +7,14 @@ import threading
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from queue import SimpleQueue
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.log import LogLine, LogQuery
 from shardwright.model.seat import Seat
 from shardwright.model.wording import listed
+from shardwright.parallel import run_parallel
 from shardwright.ports import Logs
 from shardwright.server.log_lines import without_login, without_time
 
@@ -49,21 +51,15 @@ class LogReader:
     def recent(self) -> Recent:
         """The last lines of all logs together."""
         most = self._query.lines
-        results: SimpleQueue[list[LogLine] | Exception] = SimpleQueue()
-        logins = threading.Semaphore(LOGINS)
 
-        def read(number: int) -> None:
+        def read(number: int) -> list[LogLine]:
             try:
-                with logins:
-                    results.put(self._logs[number].recent(self._asked))
+                return self._logs[number].recent(self._asked)
             except ShardwrightError as error:
                 self._failures[number] = error
-                results.put([])
-            except Exception as error:  # raised again in the caller's thread
-                results.put(error)
+                return []
 
-        _start(read, len(self._logs))
-        lines = self._merged(line for _ in self._logs for line in _lines_of(results.get()))
+        lines = self._merged(chain.from_iterable(run_parallel(read, range(len(self._logs)), limit=LOGINS)))
         first = 0 if most is None else max(len(lines) - most, 0)
         errors = [self._failures[number] for number in sorted(self._failures)]
         return Recent(self._cleaned(lines[first:]), first > 0, errors)

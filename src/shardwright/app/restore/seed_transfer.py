@@ -25,7 +25,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed, size
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
-from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
 from shardwright.platforms.hosts.control.shared_backup import UNREADABLE, SharedBackup, unusable
 from shardwright.platforms.seed_files import DIFFERS, SeedFiles

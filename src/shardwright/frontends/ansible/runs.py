@@ -28,9 +28,9 @@ from shardwright.model.option_words import Wording, for_ansible
 from shardwright.model.progress import no_progress
 from shardwright.model.report import Severity
 from shardwright.model.run import Command
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import File
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.state.host_findings import LeftOut
 from shardwright.report import terminal
 from shardwright.report.text import of_severity, verdict_line

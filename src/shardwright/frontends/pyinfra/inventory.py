@@ -36,8 +36,8 @@ from shardwright.frontends.pyinfra.command_line import CommandLine, command_line
 from shardwright.frontends.pyinfra.connections import PyinfraConnections, ssh_data
 from shardwright.frontends.pyinfra.members import find_spec, is_left_out, load_cluster
 from shardwright.model.run import Command
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.host_shell import HostShell
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.login_errors import failed_login
 from shardwright.spec.file_access import absence, is_readable_file

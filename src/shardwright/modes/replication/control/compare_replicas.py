@@ -5,7 +5,7 @@ All replicas are sampled at once. A deep comparison reads one replica of each sh
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import NamedTuple
@@ -18,11 +18,11 @@ from shardwright.model.wording import count, size
 from shardwright.modes.replication.control import sample_replicas as sampling
 from shardwright.modes.replication.control.batch_digests import LONGEST_NAME
 from shardwright.modes.replication.control.compare_keys import SECOND_LOOK, ComparisonError, Difference, KeyComparison
-from shardwright.modes.replication.control.compare_shards import side_by_side
 from shardwright.modes.replication.control.key_digests import oversized_note
 from shardwright.modes.replication.control.sample_replicas import Counts, Links, Sample
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.recopy import recopy_hint
+from shardwright.parallel import run_parallel
 from shardwright.server.replies import printable
 
 EXAMPLES = 5
@@ -31,6 +31,8 @@ DEEP_TIMEOUT = 30.0
 """Seconds for one exchange of a deep comparison, and for the replica to catch up."""
 FRESH = 10.0
 """Seconds after its end for which a comparison can serve as the proof."""
+AT_ONCE = 16
+"""Shards at a time. More would only wait for this process."""
 
 
 @dataclass
@@ -159,7 +161,7 @@ def _compare_all_keys(results: Sequence[_Result], progress: PhaseProgress) -> No
     def run(comparison: KeyComparison) -> None:
         _collect(by_replica[comparison.replica], comparison.differences())
 
-    side_by_side([result.comparison for result in results], run, progress)
+    compare_shards([result.comparison for result in results], run, progress)
 
 
 def _collect(result: _Result, differences: Iterator[Difference]) -> None:
@@ -212,3 +214,36 @@ def _long_names_note(keys: int) -> str:
 def _worded(difference: Difference) -> str:
     name = printable(difference.key.decode("utf-8", "backslashreplace"), 60)
     return f"{name!r} in database {difference.database} {difference.how}"
+
+
+def compare_shards(
+    comparisons: Sequence[KeyComparison], run: Callable[[KeyComparison], None], progress: PhaseProgress
+) -> None:
+    """Call `run` for each comparison. After an exception in any thread, all end before their next exchange.
+
+    Shards are compared in parallel. The replicas of one primary take turns, so each server runs one script at a time.
+    """
+    shards: dict[Seat, list[KeyComparison]] = {}
+    for comparison in comparisons:
+        shards.setdefault(comparison.primary, []).append(comparison)
+
+    def cancel() -> None:
+        for comparison in comparisons:
+            comparison.is_cancelled = True
+
+    def run_in_turn(shard: Iterable[KeyComparison]) -> None:
+        try:
+            for comparison in shard:
+                run(comparison)
+        except BaseException:
+            cancel()
+            raise
+
+    def report() -> None:
+        total = sum(len(shard) * max(each.total for each in shard) for shard in shards.values())
+        progress.tell("keys", min(total, sum(each.read for each in comparisons)), total)
+
+    try:
+        run_parallel(run_in_turn, shards.values(), limit=AT_ONCE, meanwhile=report)
+    finally:
+        cancel()

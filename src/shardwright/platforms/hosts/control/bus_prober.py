@@ -13,7 +13,7 @@ from dataclasses import replace
 from shardwright.errors import ObservationError
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.seat import Seat
-from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.ports import Addresses, Shell, Unreachable
 from shardwright.spec.model import HostSpec

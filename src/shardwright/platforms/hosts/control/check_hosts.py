@@ -10,9 +10,9 @@ from dataclasses import replace
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.changes.plan import binary_changed
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.data_directories import shared_directories

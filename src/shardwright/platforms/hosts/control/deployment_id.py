@@ -7,9 +7,9 @@ import uuid
 from collections.abc import Sequence
 
 from shardwright.errors import ShardwrightError
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.changes.change_script import marks_library
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.state.marks import deployments
 from shardwright.ports import Shell
 

@@ -13,9 +13,9 @@ from collections.abc import Iterable
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError, merged
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.control.host_access import HostInspection
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.platforms.hosts.state.host_questions import script_text

@@ -9,8 +9,8 @@ import shlex
 from collections.abc import Collection
 
 from shardwright.errors import ShardwrightError
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import KEY_RECORD, HostPaths
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.ports import Shell
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec, HostSpec

@@ -28,10 +28,10 @@ from shardwright.adapters import run_metadata
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import printable
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.bootstrap import AS_ROOT, BEGINS, NO_SUDO, Root, root_input
 from shardwright.platforms.hosts.control.connections import Connections, Stream
 from shardwright.platforms.hosts.control.lock_scope import cluster_keys
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import password_rejected, subject
 from shardwright.spec.model import ClusterSpec, HostSpec
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 
 from shardwright.errors import ApplyError
 from shardwright.model.endpoint import host_port
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.control.bus_prober import NO_MEANS, ports_script, probe_timeout
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.ports import Shell
 from shardwright.spec.model import ClusterSpec, HostSpec, Transport
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from shardwright.model.seat import Seat
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.model import Instance
 from shardwright.platforms.hosts.changes.actions import Seed, StartInstances
 from shardwright.platforms.hosts.changes.batch_limits import LOOK_SECONDS
@@ -18,7 +19,6 @@ from shardwright.platforms.hosts.changes.change_script import explain_failure, s
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection, unreadable
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import change_error
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.seed_files import STALL_SECONDS

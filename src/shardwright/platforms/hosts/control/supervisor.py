@@ -13,11 +13,11 @@ from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.changes import restarts
 from shardwright.platforms.hosts.changes.batch_limits import INSPECTION_SECONDS
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state import host_questions
 from shardwright.platforms.hosts.state.model import HostState

@@ -15,8 +15,8 @@ from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
+from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
-from shardwright.platforms.hosts.control.parallel import run_parallel
 from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.ports import Addresses, Shell
 from shardwright.spec.model import ClusterSpec, HostSpec

@@ -27,7 +27,7 @@ def added_fields(api: Api, manifests: Iterable[Manifest]) -> Iterator[Drift]:
         ShardwrightError: the API server rejects a request.
     """
     ours = [manifest for manifest in manifests if manifest.kind in _KINDS]
-    for manifest, fields in zip(ours, api.at_once(lambda one: _added(api, one), ours), strict=True):
+    for manifest, fields in zip(ours, api.run_parallel(lambda one: _added(api, one), ours), strict=True):
         hint = f"set it in cluster.yml, or remove it: kubectl edit -n {api.namespace} {manifest}"
         for one in fields:
             wanted, found = one.wanted or "nothing", one.found or "nothing"

@@ -16,13 +16,13 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
+from shardwright.parallel import run_parallel
 from shardwright.platforms.kubernetes.control.connection import MANAGER as MANAGER
 from shardwright.platforms.kubernetes.control.connection import Connections
 from shardwright.platforms.kubernetes.control.kubeconfig import Login
@@ -107,7 +107,6 @@ class Api:
         self.connections = Connections()
         self._answered = False
         self._broke_at = -math.inf
-        self._pool = ThreadPoolExecutor(WORKERS, "kubernetes")
 
     def path(self, kind: str, name: str = "", part: str = "") -> str:
         """The URL path of an object, of a part of it, or of all objects of a kind."""
@@ -259,13 +258,12 @@ class Api:
             return False
         return True
 
-    def at_once(self, work: Callable[[A], B], items: Iterable[A]) -> list[B]:
-        """Call `work` for all items in parallel. Raises the error of the first item that failed."""
-        return list(self._pool.map(work, items))
+    def run_parallel(self, work: Callable[[A], B], items: Iterable[A]) -> list[B]:
+        """`parallel.run_parallel`, with the limit for requests to an API server."""
+        return run_parallel(work, items, limit=WORKERS)
 
     def close(self) -> None:
         """End all requests, watches and streams to pods, and with them the worker threads. Any thread may call it."""
-        self._pool.shutdown(wait=False, cancel_futures=True)
         self.connections.close()
 
     def send(

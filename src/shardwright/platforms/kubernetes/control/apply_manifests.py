@@ -74,7 +74,7 @@ def compare(api: Api, manifests: Iterable[Manifest], allowed: Collection[str]) -
         ShardwrightError: the API server rejects some objects. The error names all of them.
     """
     force = HazardKind.TAKES_OVER_FIELDS in allowed
-    found = api.at_once(lambda manifest: _compared(api, manifest, force), manifests)
+    found = api.run_parallel(lambda manifest: _compared(api, manifest, force), manifests)
     errors = [one for one in found if isinstance(one, ShardwrightError)]
     if errors:
         raise merged(_once(errors), subject="objects")
@@ -93,7 +93,7 @@ def write(api: Api, clock: Clock, changes: Sequence[ObjectChange], allowed: Coll
         for change in of_kind:
             if change.remade:
                 release_set(api, clock, change.manifest.name)
-        api.at_once(lambda change: _write(api, change, force=HazardKind.TAKES_OVER_FIELDS in allowed), of_kind)
+        api.run_parallel(lambda change: _write(api, change, force=HazardKind.TAKES_OVER_FIELDS in allowed), of_kind)
 
 
 def _write(api: Api, change: ObjectChange, *, force: bool) -> None:

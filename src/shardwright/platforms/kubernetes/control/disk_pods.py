@@ -96,7 +96,7 @@ class DiskPods:
             )
             for name, node in nodes.items()
         }
-        for name, refusal in zip(manifests, self.api.at_once(self._create, manifests.values()), strict=True):
+        for name, refusal in zip(manifests, self.api.run_parallel(self._create, manifests.values()), strict=True):
             self.failures.pop(name, None)
             self._refused.discard(name)
             if refusal:
@@ -165,6 +165,6 @@ def end_disk_pods(api: Api, clock: Clock, cluster: str) -> None:
     """
     selector = f"{DISK}={cluster}"
     names = [found["metadata"]["name"] for found in api.objects("StatefulSet", selector)]
-    api.at_once(lambda name: api.delete("StatefulSet", name), names)
+    api.run_parallel(lambda name: api.delete("StatefulSet", name), names)
     if names:
         Wait(clock, GONE_LIMIT).still_missing(lambda: len(api.objects("Pod", selector)))

@@ -22,4 +22,4 @@ def last_saves(api: Api, pods: Iterable[str]) -> list[Work]:
         except OSError:
             return []
 
-    return [work for works in api.at_once(read, pods) for work in works]
+    return [work for works in api.run_parallel(read, pods) for work in works]

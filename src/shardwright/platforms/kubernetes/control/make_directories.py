@@ -23,7 +23,7 @@ Directories = Mapping[HostSpec, Sequence[StaticVolume]]
 def missing_directories(api: Api, spec: ClusterSpec) -> Directories:
     """The volumes that do not exist yet or have no claim, by the machine that has their directories."""
     reached = [(one.host, one) for one in static_volumes(spec, wanted_members(spec)) if one.host is not None]
-    found = api.at_once(lambda name: api.get("PersistentVolume", name), [one.name for _, one in reached])
+    found = api.run_parallel(lambda name: api.get("PersistentVolume", name), [one.name for _, one in reached])
     missing: dict[HostSpec, list[StaticVolume]] = {}
     for (host, volume), existing in zip(reached, found, strict=True):
         if existing is None or "claimRef" not in existing["spec"]:

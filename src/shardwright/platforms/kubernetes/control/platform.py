@@ -402,7 +402,7 @@ class KubernetesPlatform:
     def silence_causes(self, names: Collection[str]) -> list[Finding]:
         """See `Platform.silence_causes`."""
         pods = [name for name in self._pod_names if name in names]
-        return [cause for cause in self.api.at_once(partial(silence_cause, self.api), pods) if cause is not None]
+        return [cause for cause in self.api.run_parallel(partial(silence_cause, self.api), pods) if cause is not None]
 
     def unreached_data(self) -> PlanError | None:
         """See `Platform.unreached_data`."""

@@ -33,7 +33,7 @@ class PodFault:
         names = {seat.name for seat in self._target.nodes}
         found = {pod.name: pod.uid for pod in read_pods(self._api, self._cluster).values() if pod.name in names}
         try:
-            self._api.at_once(lambda pod: self._delete(*pod), found.items())
+            self._api.run_parallel(lambda pod: self._delete(*pod), found.items())
         except ShardwrightError as error:
             hint = "kubectl delete pod --force  must be allowed to this user"
             raise ApplyError("drill-not-broken", f"{self._target}: {error.message}", hint=hint) from error

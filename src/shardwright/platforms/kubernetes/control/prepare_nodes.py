@@ -6,13 +6,13 @@ Each node is checked first. So a second run changes nothing and does not send th
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TypeVar
 
 from shardwright.errors import ApplyError, ObservationError, ShardwrightError, merged
 from shardwright.model.placement import PlaceForecast
 from shardwright.model.script_output import Output
+from shardwright.parallel import run_parallel
 from shardwright.platforms.kubernetes.nodes import SKEW, NodeImage, NodeState, lacks, look, node_state, prepare
 from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES
 from shardwright.ports import Shell
@@ -97,11 +97,17 @@ def on_each(nodes: Sequence[HostSpec], work: Callable[[HostSpec], A]) -> list[A]
     Raises:
         ShardwrightError: the errors of all nodes.
     """
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        runs = [pool.submit(work, node) for node in nodes]
-    if errors := [error for run in runs if isinstance(error := run.exception(), ShardwrightError)]:
+
+    def attempt(node: HostSpec) -> A | ShardwrightError:
+        try:
+            return work(node)
+        except ShardwrightError as error:
+            return error
+
+    results = run_parallel(attempt, nodes, limit=AT_ONCE)
+    if errors := [result for result in results if isinstance(result, ShardwrightError)]:
         raise merged(errors, subject="nodes")
-    return [run.result() for run in runs]
+    return [result for result in results if not isinstance(result, ShardwrightError)]
 
 
 def _digest(image: NodeImage, states: Mapping[HostSpec, NodeState]) -> str:

@@ -51,7 +51,7 @@ class Readiness:
             if not late or waited >= limit:  # no pod is annotated after the last look
                 break
             if prompt and waited >= next_prompt:
-                self.api.at_once(self._prompt, late)
+                self.api.run_parallel(self._prompt, late)
                 next_prompt = 2 * waited + 0.7  # each failed probe is an Event, and a kubelet drops frequent ones
             if waited > 1:
                 wait.tell(f"{late[0]} is not Ready yet", len(names) - len(late), len(names))
@@ -87,7 +87,7 @@ class Readiness:
             return ""
 
         running = (name for name in names if name in pods and pods[name].running)
-        leaving = [*filter(None, self.api.at_once(withdrawn, running))]
+        leaving = [*filter(None, self.api.run_parallel(withdrawn, running))]
         if not leaving:
             return
         # The wait ends when none of them has been Ready for `LINGER` seconds.

@@ -64,7 +64,7 @@ def refresh_files(api: Api, clock: Clock, cluster: str, output: Output, progress
     late: list[_Files] = []
     for _ in wait:
         if late:  # the last round has annotated these pods
-            api.at_once(confirm, late)
+            api.run_parallel(confirm, late)
             wait.pause = min(2 * wait.pause, 5.0)
         late = [files for files in _doubtful(api, cluster) if files.pod not in done]
         if not late:
@@ -74,7 +74,7 @@ def refresh_files(api: Api, clock: Clock, cluster: str, output: Output, progress
             break
         wait.tell(f"the kubelet of {names[0]}", len(done), len(done) + len(late))
         # In each round, because a kubelet may hear of the annotation before it hears of the changed object.
-        api.at_once(lambda pod: api.mark("Pod", pod, annotations={_ANNOTATION: uuid4().hex}), names)
+        api.run_parallel(lambda pod: api.mark("Pod", pod, annotations={_ANNOTATION: uuid4().hex}), names)
     text = f"the kubelets have not updated the configuration files of {', '.join(names)} within {LIMIT:.0f} s"
     hint = f"kubectl describe pod -n {api.namespace} {names[0]}; then deploy again: it continues from here"
     raise ApplyError("pod-files-old", text, hint=hint)
@@ -97,7 +97,9 @@ def _has(files: _Files, output: Output) -> bool:
 
 def _doubtful(api: Api, cluster: str) -> Iterator[_Files]:
     """The files of each pod that may have old ones. All times are from the clock of the API server."""
-    pods, maps, secrets = api.at_once(lambda kind: read_objects(api, kind, cluster), ("Pod", "ConfigMap", "Secret"))
+    pods, maps, secrets = api.run_parallel(
+        lambda kind: read_objects(api, kind, cluster), ("Pod", "ConfigMap", "Secret")
+    )
     for pod in pods:
         state, mounted = pod_state(pod), [*_mounted(pod, maps, secrets)]
         versions = ",".join(one["metadata"]["resourceVersion"] for one, _ in mounted)

@@ -36,7 +36,7 @@ def read_records(api: Api, spec: ClusterSpec) -> list[str]:
 def write_record(api: Api, spec: ClusterSpec, record: str | None) -> None:
     """Put the record on all volume claims of the cluster; None removes it."""
     annotations = {RESTORED: record}
-    api.at_once(
+    api.run_parallel(
         lambda name: api.mark("PersistentVolumeClaim", name, annotations=annotations), claims_of_pods(api, spec)
     )
 

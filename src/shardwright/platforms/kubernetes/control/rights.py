@@ -29,7 +29,7 @@ def require_rights(api: Api, *, forwards: bool) -> None:
         ObservationError: ``kubernetes-forbidden``, with all rights that are missing.
     """
     wanted = (*_LATE, *_FORWARD) if forwards else _LATE
-    if missing := ", ".join(filter(None, api.at_once(lambda right: right if _denied(api, right) else "", wanted))):
+    if missing := ", ".join(filter(None, api.run_parallel(lambda right: right if _denied(api, right) else "", wanted))):
         text = f"context {api.login.context}, namespace {api.namespace}: this user may not {missing}"
         hint = "give this user the Role that this command prints:  shardwright explain kubernetes-role"
         raise ObservationError("kubernetes-forbidden", text, hint=hint)

@@ -134,7 +134,7 @@ class PodSeedFiles:
 
     def _each(self, seats: Collection[Seat], *words: str) -> dict[Seat, list[str]]:
         self.require_lock()
-        outputs = self.platform.api.at_once(lambda seat: self._run(seat, words), seats)
+        outputs = self.platform.api.run_parallel(lambda seat: self._run(seat, words), seats)
         return dict(zip(seats, outputs, strict=True))
 
     def _run(

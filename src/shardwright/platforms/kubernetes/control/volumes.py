@@ -176,7 +176,7 @@ def larger_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[F
 def mark_claims(api: Api, spec: ClusterSpec) -> None:
     """Mark the claims that Kubernetes has created during this deploy."""
     new = [name for name, claim in read_claims(api, spec).items() if MARK not in labels_of(claim)]
-    api.at_once(lambda name: api.mark("PersistentVolumeClaim", name, labels={MARK: spec.name}), new)
+    api.run_parallel(lambda name: api.mark("PersistentVolumeClaim", name, labels={MARK: spec.name}), new)
 
 
 def used_claims(claims: Mapping[str, Object]) -> Iterator[tuple[str, int]]:

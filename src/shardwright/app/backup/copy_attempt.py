@@ -33,7 +33,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.modes.replication.control.bandwidth import BandwidthLimit
 from shardwright.modes.run_context import RunContext
-from shardwright.platforms.hosts.control.parallel import run_parallel
+from shardwright.parallel import run_parallel
 from shardwright.ports import Clock
 from shardwright.waiting import Wait
 
@@ -44,7 +44,7 @@ STOP_SECONDS, PAUSE = 5.0, 0.02
 
 
 @dataclass
-class SideBySide:
+class CopyAttempt:
     """One try to copy some shards.
 
     Attributes:
