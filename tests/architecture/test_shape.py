@@ -11,8 +11,11 @@ import sys
 import tomllib
 from collections.abc import Iterator
 from functools import cache
+from graphlib import TopologicalSorter
 from importlib.metadata import packages_distributions
 from pathlib import Path
+
+import grimp
 
 ROOT = Path(__file__).resolve().parents[2]
 SRC = ROOT / "src"
@@ -145,6 +148,12 @@ def test_modes_import_no_hosts_and_plans_hold_no_addresses() -> None:
         "shardwright/model/saved_plan.py",
     ]
     assert [s for s in planned if "Endpoint" in named_in(s)] == []
+
+
+def test_no_modules_import_each_other_in_a_circle():
+    graph = grimp.build_graph("shardwright", cache_dir=None)
+    imported = {module: graph.find_modules_directly_imported_by(module) - {module} for module in graph.modules}
+    assert len([*TopologicalSorter(imported).static_order()]) == len(SOURCES)
 
 
 def test_modules_say_what_they_hold() -> None:

@@ -17,7 +17,7 @@ from threading import Thread
 from typing import Any
 
 from shardwright.model.secret import Secret
-from shardwright.platforms.kubernetes.control.kubeconfig import Login
+from shardwright.platforms.kubernetes.control.credentials import Login
 from shardwright.spec.yaml_lines import read_yaml
 
 

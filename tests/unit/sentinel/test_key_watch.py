@@ -9,7 +9,8 @@ import pytest
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
-from shardwright.modes.replication.key_watch import KeyWatch, ShardCopy
+from shardwright.modes.replication.key_watch import KeyWatch
+from shardwright.modes.replication.shard_copy import ShardCopy
 from shardwright.modes.sentinel.state import ServerView
 from shardwright.server.load import ServerLoad
 

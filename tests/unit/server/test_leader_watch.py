@@ -7,9 +7,9 @@ from types import SimpleNamespace
 from shardwright.model.disk import Position
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.key_watch import ShardCopy
 from shardwright.modes.replication.leader_watch import LeaderWatch
 from shardwright.modes.replication.recovery import recover
+from shardwright.modes.replication.shard_copy import ShardCopy
 from shardwright.modes.replication.survey import Member, ShardSurvey
 from shardwright.server.load import ServerLoad
 

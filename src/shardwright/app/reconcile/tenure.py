@@ -11,7 +11,7 @@ from contextlib import closing, contextmanager
 
 from shardwright.errors import PlanError
 from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.control.kubeconfig import Login
+from shardwright.platforms.kubernetes.control.credentials import Login
 from shardwright.platforms.kubernetes.control.lease import RENEW_SECONDS, LeaseLock
 from shardwright.ports import Clock, Lock
 

@@ -8,7 +8,7 @@ from shardwright.model.plan import Phase
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.state import ClusterState
-from shardwright.modes.replication.key_watch import ShardCopy
+from shardwright.modes.replication.shard_copy import ShardCopy
 
 
 def observed_copies(state: ClusterState) -> Iterator[ShardCopy]:

@@ -21,7 +21,7 @@ from shardwright.model.wording import count, listed
 from shardwright.modes.replication.held_servers import is_held
 from shardwright.modes.replication.key_counts import SHORTEST_KEY
 from shardwright.modes.replication.leader_watch import LeaderWatch
-from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.replication.shard_copy import ShardCopy
 
 _CONSENTS = frozenset(
     {
@@ -33,50 +33,6 @@ _CONSENTS = frozenset(
     }
 )
 """The hazards that give up the keys of a shard."""
-
-
-@dataclass(frozen=True, slots=True)
-class ShardCopy:
-    """The data of one server at one moment.
-
-    Attributes:
-        seat: the server.
-        view: what it has reported.
-        slots: the slots of its shard; all of them without a cluster.
-        leads: whether it is the primary that clients use for these slots.
-        linked: whether it is a replica with a link and a full copy.
-        history: its replication ID.
-        offset: how many bytes of that history it has.
-        former_history: its replication ID before that.
-        former_until: the first offset of that history which it lacks.
-    """
-
-    seat: Seat
-    view: ObservedServer
-    slots: SlotSet
-    leads: bool
-    linked: bool
-    history: str
-    offset: int
-    former_history: str = ""
-    former_until: int = -1
-
-    @property
-    def process(self) -> str:
-        """Changes when the server restarts."""
-        return f"{self.seat} {self.view.run_id}"
-
-    @property
-    def is_current(self) -> bool:
-        """Whether it is the primary, or has a link to it."""
-        return self.leads or self.linked
-
-    @property
-    def lasting_keys(self) -> int:
-        """The keys that are meant to stay: those without a TTL, on a server that saves them."""
-        view = self.view
-        saves = view.aof_enabled or view.settings.get("save") != ""
-        return view.keys - view.load.expiring if saves else 0
 
 
 @dataclass(slots=True)

@@ -8,16 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.recovery import STALE, Recovery, described
+from shardwright.modes.replication.shard_copy import ShardCopy
 from shardwright.modes.replication.survey import Member
-
-if TYPE_CHECKING:
-    from shardwright.modes.replication.key_watch import ShardCopy
 
 
 @dataclass(frozen=True, slots=True)

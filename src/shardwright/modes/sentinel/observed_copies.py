@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.replication.key_watch import ShardCopy
+from shardwright.modes.replication.shard_copy import ShardCopy
 from shardwright.modes.sentinel.state import State
 
 

@@ -7,7 +7,7 @@ before: `auto` depends on the host, and the same arguments must always give the 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import PurePosixPath
 
 from shardwright.errors import Problem, SpecError
@@ -27,76 +27,14 @@ from shardwright.platforms.hosts.blueprint.model import (
     User,
 )
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
+from shardwright.platforms.hosts.blueprint.template_values import HostValues, Running
 from shardwright.platforms.hosts.firewall.wanted import rules_of
 from shardwright.platforms.hosts.seats import endpoints_of
-from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
+from shardwright.spec.model import ClusterSpec, ServiceManager
 from shardwright.spec.mounts import NFS_OPTIONS, MountSpec
 
 _NETWORK = ("nfs", "nfs4", "cifs", "ceph", "glusterfs")
 _BACKLOG_FLOOR = 4096
-
-
-@dataclass(frozen=True, slots=True)
-class Running:
-    """A process with its paths and ports on the host."""
-
-    process: Process
-    home: Home
-    instance: Instance
-
-    @property
-    def port(self) -> int:
-        """The port that the process listens on when it is ready. No other process on the host has the same one."""
-        return self.instance.endpoint.port
-
-
-@dataclass(frozen=True, slots=True)
-class Site:
-    """The values from which all files of one host are rendered.
-
-    Attributes:
-        spec: the spec, with a service manager other than `AUTO`.
-        host: one of its hosts.
-        engine: the engine that is installed there.
-        paths: the paths of the cluster.
-        user: the user that runs the servers; empty if nothing needs root.
-        needs: what the servers need.
-        sentinels: all Sentinels of the deployment, as ``address:port``.
-        servers: all its servers, in the same form.
-        selinux: whether the host has SELinux.
-        user_namespaces: whether it allows them.
-    """
-
-    spec: ClusterSpec
-    host: HostSpec
-    engine: EngineInstall
-    paths: HostPaths
-    user: str
-    needs: Needs
-    sentinels: tuple[str, ...] = ()
-    servers: tuple[str, ...] = ()
-    selinux: bool = False
-    user_namespaces: bool = True
-
-    @property
-    def manager(self) -> ServiceManager:
-        """The service manager that starts the servers; never `AUTO`."""
-        return self.spec.service_manager
-
-    @property
-    def notify(self) -> bool:
-        """Whether the servers tell systemd that they are ready."""
-        return self.manager is ServiceManager.SYSTEMD and self.engine.notify
-
-    @property
-    def layout(self) -> tuple[tuple[str, str], ...]:
-        """See `Blueprint.layout`."""
-        return (
-            ("mode", self.spec.mode.value),
-            ("service_manager", self.manager.value),
-            ("paths.config", str(self.spec.paths.config)),
-            ("paths.run", str(self.spec.paths.run)),
-        )
 
 
 def blueprint(
@@ -167,7 +105,7 @@ def blueprint(
     return replace(made, firewall=rules_of(spec, made))
 
 
-def _site(spec: ClusterSpec, host: str, engine: EngineInstall, needs: Needs) -> Site:
+def _site(spec: ClusterSpec, host: str, engine: EngineInstall, needs: Needs) -> HostValues:
     """The site of `host`. It has no user if nothing needs root.
 
     That is the case with the direct manager, if the spec's user is empty, the host is this machine, or shardwright logs
@@ -183,7 +121,7 @@ def _site(spec: ClusterSpec, host: str, engine: EngineInstall, needs: Needs) -> 
         wanted = f"a user's name, as {spec.service_manager.value} starts the servers for root"
         raise SpecError([Problem("user-needed", "user", "empty", wanted, "write user: shardwright")])
     rootless = not spec.user or (direct and (machine.connect == "@local" or not machine.ssh.sudo))
-    return Site(spec, machine, engine, HostPaths.of(spec), "" if rootless else spec.user, needs)
+    return HostValues(spec, machine, engine, HostPaths.of(spec), "" if rootless else spec.user, needs)
 
 
 def _addresses(
@@ -198,7 +136,7 @@ def _addresses(
 
 
 def _running(
-    site: Site,
+    site: HostValues,
     seat: Seat,
     at: Endpoint,
     process: Process,
@@ -249,7 +187,7 @@ def _client_ports(spec: ClusterSpec, port: int, tls_port: int) -> tuple[int, ...
     return (port, tls_port) if spec.tls.plain else (tls_port,)
 
 
-def _certificate_files(site: Site, certificates: Certificates) -> Iterator[File]:
+def _certificate_files(site: HostValues, certificates: Certificates) -> Iterator[File]:
     """The CAs that the servers trust, and the servers' certificate.
 
     The certificate and its key are in one file, so that both are replaced at the same moment.
@@ -260,7 +198,7 @@ def _certificate_files(site: Site, certificates: Certificates) -> Iterator[File]
     yield File(site.paths.certificate, certificates.hosts[site.host.name].pem, owner, site.user, mode, secret=True)
 
 
-def _files(site: Site, running: Running) -> Iterator[File]:
+def _files(site: HostValues, running: Running) -> Iterator[File]:
     """The files of a process. The service's user can read them; only a deploy writes them."""
     mode = "0640" if site.user else "0600"
     owner = "root" if site.user else ""
@@ -272,7 +210,7 @@ def _files(site: Site, running: Running) -> Iterator[File]:
         yield File(path, f"{running.instance.service}\n", owner, site.user, mode)
 
 
-def _directories(site: Site, running: Sequence[Running]) -> tuple[Directory, ...]:
+def _directories(site: HostValues, running: Sequence[Running]) -> tuple[Directory, ...]:
     """All directories, parents first.
 
     Only the innermost ones belong to the user of the servers. Mount points are left out: the mounted file system has
@@ -303,7 +241,7 @@ def _directories(site: Site, running: Sequence[Running]) -> tuple[Directory, ...
     return tuple(first.values())
 
 
-def _owned_by_servers(top: object, cluster: object, site: Site) -> list[Directory]:
+def _owned_by_servers(top: object, cluster: object, site: HostValues) -> list[Directory]:
     root = "root" if site.user else ""
     shut = "0750" if site.user else "0700"
     return [Directory(str(top), root, root, "0755"), Directory(str(cluster), root, site.user, shut)]
@@ -319,7 +257,7 @@ def _kernel(spec: ClusterSpec) -> tuple[KernelSetting, ...]:
     )
 
 
-def _mount(mount: MountSpec, site: Site) -> Mount:
+def _mount(mount: MountSpec, site: HostValues) -> Mount:
     """The mount with its options.
 
     Some are always added, so that an unreachable file server doesn't block the boot. With systemd, the host waits in

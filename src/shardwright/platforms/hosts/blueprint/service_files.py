@@ -7,25 +7,22 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
 from shardwright.engines import engine_of
 from shardwright.model.process import SERVER, Process
 from shardwright.platforms.hosts.blueprint.model import File, KernelSetting
+from shardwright.platforms.hosts.blueprint.template_values import HostValues, Running
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.rendering import render
 from shardwright.server.file_quoting import FILTERS
 from shardwright.spec.model import ServiceManager
-
-if TYPE_CHECKING:
-    from shardwright.platforms.hosts.blueprint.build import Running, Site
 
 _FILES_FLOOR = 65_536
 _FILES_SPARE = 4_096
 """File descriptors for other uses than clients: two for each node on the cluster bus, some for saves and replicas."""
 
 
-def service_name(site: Site, process: Process, port: int) -> str:
+def service_name(site: HostValues, process: Process, port: int) -> str:
     """The name of the process on `port` in the service manager."""
     if site.manager is ServiceManager.SYSTEMD:
         return systemd_unit(site.spec.name, process.name, port)
@@ -43,7 +40,7 @@ def _unit(cluster: str, process: str) -> str:
     return f"shardwright-{cluster}{own}"
 
 
-def _program(site: Site, process: Process) -> str:
+def _program(site: HostValues, process: Process) -> str:
     """The path of the binary for `process.program`: ``server`` or ``sentinel``. A sidecar's script names its own."""
     programs = {"server": site.engine.server, "sentinel": site.engine.server}
     if process.program not in programs:
@@ -51,7 +48,7 @@ def _program(site: Site, process: Process) -> str:
     return programs[process.program]
 
 
-def runtime_directory(site: Site) -> str:
+def runtime_directory(site: HostValues) -> str:
     """The path below /run that systemd creates and removes with each server; empty if systemd doesn't manage it."""
     run = site.paths.run
     if site.manager is ServiceManager.SYSTEMD and run.is_relative_to("/run"):
@@ -59,7 +56,7 @@ def runtime_directory(site: Site) -> str:
     return ""
 
 
-def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
+def scripts(site: HostValues, running: Sequence[Running]) -> tuple[File, ...]:
     """The guard, and the script of the direct manager if the host uses that."""
     watchers = site.needs.watchers
     values = _common(site) | {
@@ -83,7 +80,7 @@ def scripts(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     return tuple(found)
 
 
-def _in_primary_zone(site: Site) -> list[str]:
+def _in_primary_zone(site: HostValues) -> list[str]:
     """The servers in the primary zone, as ``address:port`` with each port under which their peers may list them."""
     addresses = []
     for seat, endpoint in endpoints_of(site.spec).items():
@@ -92,7 +89,7 @@ def _in_primary_zone(site: Site) -> list[str]:
     return addresses
 
 
-def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
+def services(site: HostValues, running: Sequence[Running]) -> tuple[File, ...]:
     """The files for the service manager, and the log rotation if the journal doesn't have the logs."""
     sentinels = " ".join(one.instance.service for one in running if one.process.program == "sentinel")
     if site.manager is ServiceManager.SYSTEMD:
@@ -112,7 +109,7 @@ def services(site: Site, running: Sequence[Running]) -> tuple[File, ...]:
     return tuple(found)
 
 
-def kernel_files(site: Site, kernel: Iterable[KernelSetting]) -> tuple[File, ...]:
+def kernel_files(site: HostValues, kernel: Iterable[KernelSetting]) -> tuple[File, ...]:
     """The files that set the kernel settings again at boot. The deploy itself sets them immediately."""
     name, values = site.spec.name, _common(site)
     word = next(k.value for k in kernel if k.path.startswith("/sys/"))
@@ -131,7 +128,7 @@ def kernel_files(site: Site, kernel: Iterable[KernelSetting]) -> tuple[File, ...
     return tuple(sysctl)
 
 
-def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
+def _systemd(site: HostValues, process: Process, sentinel_services: str) -> File:
     """The template unit for all processes of one kind. The instance name is the port."""
     path, name = f"/etc/systemd/system/{_unit(site.spec.name, process.name)}@.service", f"/%i.{process.files[0].name}"
     if process.sidecar:
@@ -145,7 +142,7 @@ def _systemd(site: Site, process: Process, sentinel_services: str) -> File:
     return _file(site, path, "systemd/node@.service.j2", values)
 
 
-def _mount_waiter(site: Site, process: Process) -> File:
+def _mount_waiter(site: HostValues, process: Process) -> File:
     """The template unit that starts a process whose file system has come late.
 
     If the mount wanted the units instead, the start of one server would start all others on that file system.
@@ -155,12 +152,12 @@ def _mount_waiter(site: Site, process: Process) -> File:
     return _file(site, f"/etc/systemd/system/{unit}-mount@.service", "systemd/mount@.service.j2", values)
 
 
-def _pins_threads(site: Site, process: Process) -> bool:
+def _pins_threads(site: HostValues, process: Process) -> bool:
     """Whether the process binds its threads to CPUs. If the sandbox denies that, the server says nothing."""
     return process.name == SERVER and any(name.lower().endswith("cpulist") for name, _ in site.spec.settings)
 
 
-def _module_paths(site: Site) -> tuple[str, ...]:
+def _module_paths(site: HostValues) -> tuple[str, ...]:
     """What the unit must allow to be executed: each module, and the libraries beside it, but nothing that servers write."""
     files = [PurePosixPath(module.path) for module in site.spec.modules]
     written = (site.paths.data, site.paths.run, PurePosixPath("/tmp"), PurePosixPath("/var/tmp"))  # noqa: S108 - compared
@@ -168,7 +165,7 @@ def _module_paths(site: Site) -> tuple[str, ...]:
     return tuple(dict.fromkeys(map(str, (*directories, *files))))
 
 
-def _openrc(site: Site, one: Running, sentinel_services: str) -> File:
+def _openrc(site: HostValues, one: Running, sentinel_services: str) -> File:
     paths, instance = site.paths, one.instance
     values = {
         "service": instance.service,
@@ -188,7 +185,7 @@ def _openrc(site: Site, one: Running, sentinel_services: str) -> File:
     return _script(site, path, "openrc/node.j2", _common(site) | values)
 
 
-def _kind(site: Site, process: Process) -> dict[str, object]:
+def _kind(site: HostValues, process: Process) -> dict[str, object]:
     """The template values that depend on the kind of process."""
     role = "node" if process.name == SERVER else process.name
     return {
@@ -198,7 +195,7 @@ def _kind(site: Site, process: Process) -> dict[str, object]:
     }
 
 
-def _launched(site: Site, one: Running) -> dict[str, object]:
+def _launched(site: HostValues, one: Running) -> dict[str, object]:
     """The template values for the command line of a process."""
     config = FILTERS["sh"](f"{one.instance.data}/started.conf" if one.process.keeps else one.instance.config)
     return {
@@ -210,7 +207,7 @@ def _launched(site: Site, one: Running) -> dict[str, object]:
     }
 
 
-def _common(site: Site) -> dict[str, object]:
+def _common(site: HostValues) -> dict[str, object]:
     """The values that several templates use."""
     spec, paths = site.spec, site.paths
     clients = int(spec.setting("maxclients", "10000"))
@@ -243,17 +240,17 @@ def _common(site: Site) -> dict[str, object]:
     }
 
 
-def _below(site: Site, *tops: str) -> bool:
+def _below(site: HostValues, *tops: str) -> bool:
     """Whether a path of the cluster, the server binary or a module is below one of `tops`, which the unit can hide."""
     server = PurePosixPath(site.engine.server)
     modules = (module.path for module in site.spec.modules)
     return any(f"{path}/".startswith(f"{top}/") for path in (*site.paths.all(), server, *modules) for top in tops)
 
 
-def _file(site: Site, path: str, template: str, values: dict[str, object], mode: str = "0644") -> File:
+def _file(site: HostValues, path: str, template: str, values: dict[str, object], mode: str = "0644") -> File:
     root = "root" if site.user else ""
     return File(path, render(template, values), root, root, mode)
 
 
-def _script(site: Site, path: str, template: str, values: dict[str, object]) -> File:
+def _script(site: HostValues, path: str, template: str, values: dict[str, object]) -> File:
     return _file(site, path, template, values, mode="0755")

@@ -25,7 +25,7 @@ from shardwright.errors import ApplyError, ObservationError, PlanError, Shardwri
 from shardwright.parallel import run_parallel
 from shardwright.platforms.kubernetes.control.connection import MANAGER as MANAGER
 from shardwright.platforms.kubernetes.control.connection import Connections
-from shardwright.platforms.kubernetes.control.kubeconfig import Login
+from shardwright.platforms.kubernetes.control.credentials import Login
 from shardwright.platforms.kubernetes.control.replies import LONGEST_TEXT, Reply, is_server_fault
 from shardwright.ports import Clock
 from shardwright.waiting import Wait

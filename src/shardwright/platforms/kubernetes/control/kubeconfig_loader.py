@@ -29,8 +29,8 @@ from kubernetes.config.kube_config import ConfigNode, FileOrData, KubeConfigLoad
 from shardwright.errors import ObservationError
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control import credential_plugin, oidc
+from shardwright.platforms.kubernetes.control.credentials import Login, trusting
 from shardwright.platforms.kubernetes.control.http_proxy import is_url, proxy_of
-from shardwright.platforms.kubernetes.control.kubeconfig import Login, trusting
 from shardwright.spec.file_access import ACCESS_HINT, denial
 
 ACCOUNT = Path(SERVICE_TOKEN_FILENAME).parent

@@ -14,8 +14,8 @@ from urllib.parse import quote_plus, urlencode, urlsplit
 
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.connection import ApiConnection
+from shardwright.platforms.kubernetes.control.credentials import Login, trusting
 from shardwright.platforms.kubernetes.control.http_proxy import proxy_of
-from shardwright.platforms.kubernetes.control.kubeconfig import Login, trusting
 from shardwright.platforms.kubernetes.control.replies import Reply
 
 SECONDS = 15.0

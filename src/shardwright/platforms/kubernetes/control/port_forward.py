@@ -29,7 +29,7 @@ from shardwright.model.process import SERVER, seat_name
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.api import MANAGER, SECONDS, Api
 from shardwright.platforms.kubernetes.control.connection import Connections
-from shardwright.platforms.kubernetes.control.kubeconfig import Login
+from shardwright.platforms.kubernetes.control.credentials import Login
 from shardwright.platforms.kubernetes.control.replies import Reply
 
 _DATA, _ERROR = 0, 1
