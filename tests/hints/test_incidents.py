@@ -376,7 +376,7 @@ def test_merged_clusters(local: Local, tmp_path_factory: pytest.TempPathFactory)
         printed = made.first_error("unknown-member")
         assert f"merged two clusters. Our nodes own 16,384 slots with {len(KEYS)} keys" in printed
         refusal = made.says(DEPLOY)
-        assert "reset none of our nodes" in refusal, refusal
+        assert "do not reset our nodes" in refusal, refusal
         snapshot = local.directory / "saved.rdb"
         own = {SERVER: f"here:{made.primary()}", "/backups/cache-1.rdb": snapshot}
         made.does(on_page("Merged clusters", "--rdb", own))

@@ -60,7 +60,9 @@ def test_a_switch_is_one_failover_for_each_shard(zones, replicas, instances):
 
 def test_verify_says_what_the_loss_of_each_zone_needs():
     wanted = sites(primary_zone="a")
-    assert "(losing a needs a promotion; losing b needs nothing)" in findings(wanted, filled(wanted))["zone-loss-fatal"]
+    assert (
+        "(losing a needs a promotion; losing b needs no action)" in findings(wanted, filled(wanted))["zone-loss-fatal"]
+    )
 
 
 @pytest.mark.parametrize(("zones", "replicas"), [("aaabbb", 1), pytest.param("bbbaaaaaa", 2, marks=pytest.mark.long)])

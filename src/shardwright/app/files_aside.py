@@ -39,7 +39,9 @@ def newer_files(shards: Iterable[ShardSurvey]) -> Iterator[Finding]:
         for member in shard.replicas:
             for path, position in member.aside.items():
                 if was_missed(position, shard.primary.loaded):
-                    text = f"{shard.primary.name} has started from an older disk. {member.name} keeps newer files in {path}"
+                    text = (
+                        f"{shard.primary.name} has started from a stale disk. {member.name} keeps newer files in {path}"
+                    )
                     yield Finding("newer-files-aside", Severity.WARNING, member.name, text, _HINT)
 
 

@@ -135,6 +135,6 @@ def _write(session: Session, record: KeyRecord) -> Iterator[Finding]:
     except ShardwrightError as error:
         failures = [error.message]
     if failures:
-        text = f"the numbers of keys were not stored, so a later loss may go unnoticed: {listed(failures, 3)}"
-        hint = f"remove that cause; then: shardwright deploy {ENVIRONMENT}"
+        text = f"the key counts were not stored, so a later loss may go unnoticed: {listed(failures, 3)}"
+        hint = f"fix that error; then: shardwright deploy {ENVIRONMENT}"
         yield Finding("keys-not-recorded", Severity.WARNING, session.environment.spec.name, text, hint)

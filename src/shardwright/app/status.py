@@ -65,7 +65,7 @@ def _waiting_guards(session: Session) -> Iterator[Finding]:
     for seat, disk in look_at_disks(session, hosts).items():
         if seat not in stopped or not disk.waiting:
             continue
-        hint = f"bring back the missing members. If you can't:  shardwright deploy {ENVIRONMENT}  says how to go on"
+        hint = f"bring back the missing members. If you can't:  shardwright deploy {ENVIRONMENT}  shows how to proceed"
         yield Finding("shard-silent", Severity.ERROR, seat.name, f"the guard keeps {seat} down: {disk.waiting}", hint)
 
 

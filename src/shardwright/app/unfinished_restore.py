@@ -50,7 +50,7 @@ def keeps_clients_out(session: Session) -> bool:
 
 def locked_out(cluster: str) -> Finding:
     """Return the finding for servers that `keeps_clients_out` has found."""
-    text = "a restore has not finished, so the servers refuse the password of cluster.yml"
+    text = "a restore has not finished, so the servers refuse the password in cluster.yml"
     return Finding("restore-unfinished", Severity.ERROR, cluster, text, _AGAIN)
 
 

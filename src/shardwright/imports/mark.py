@@ -49,8 +49,8 @@ class ImportMark:
 
     def finding(self, cluster: str) -> Finding:
         """Return what `status` and `verify` report."""
-        hint = "if it does not run any more, run the same import again: it continues, and asks before it undoes a write"
-        return Finding("import-unfinished", Severity.ERROR, cluster, f"{self}, so keys may be missing or old", hint)
+        hint = "if it is no longer running, run the same import again: it continues, and asks before it undoes a write"
+        return Finding("import-unfinished", Severity.ERROR, cluster, f"{self}, so keys may be missing or stale", hint)
 
     @property
     def code(self) -> bytes:

@@ -24,7 +24,7 @@ ENVIRONMENT = "inventories/NAME"
 """Placeholder for the directory of the environment."""
 UNSAVED = "SPEC.yml"
 """Stands for a spec that was given as a mapping: the command line needs it as a file."""
-FIREWALL = "if a firewall keeps this machine from the client ports, open them, or set  transport: ssh  in cluster.yml"
+FIREWALL = "if a firewall blocks the client ports for this machine, open them, or set  transport: ssh  in cluster.yml"
 _USUAL_FILE = re.compile(r"(?<![\w./-])cluster\.yml\b")
 _WITH_ENVIRONMENT = re.compile(rf"shardwright(?: [a-z]+){{1,2}} {ENVIRONMENT}(?![\w/])")
 _COMMAND = re.compile(
@@ -63,7 +63,7 @@ def for_environment(place: str, inventory: str = "") -> Wording:
 
 def for_pods(text: str) -> str:
     """For Kubernetes, which has no ``transport``."""
-    return text.replace(FIREWALL, "see whether a volume hangs, or a NetworkPolicy keeps this machine from the pods")
+    return text.replace(FIREWALL, "check for a hung volume, or a NetworkPolicy that blocks this machine")
 
 
 def for_command_line(text: str) -> str:
@@ -135,7 +135,7 @@ HELM_PHRASES = {
     r"give (?:your cluster|the new deployment) another name(?: or namespace)?(?: in cluster\.yml)?": (
         "set another cluster.name in values.yaml"
     ),
-    r"bind the ClusterRole to this user that this prints:  shardwright explain kubernetes-role": _RIGHTS,
+    r"give this user the ClusterRole that this command prints:  shardwright explain kubernetes-role": _RIGHTS,
     r"give this user the Role that this command prints:  shardwright explain kubernetes-role": (
         f"run helm upgrade, which restores the chart's Role; for objects beyond the namespace, {_RIGHTS}"
     ),

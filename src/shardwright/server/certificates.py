@@ -337,7 +337,7 @@ def _trust(chain: Chain, trusted: Chain) -> Iterator[Fault]:
     if not any(one in trusted for one in path):
         found = f"issued by {path[-1].issuer.rfc4514_string() or 'nobody'}"
         names = " or ".join(map(_name, trusted))
-        hint = "name the CA that issued it in tls.ca; intermediate certificates belong into the file of the certificate"
+        hint = "name the CA that issued it in tls.ca; intermediate certificates belong in the certificate's file"
         yield Fault("tls-wrong-ca", found, f"issued by {names}", hint)
 
 

@@ -68,7 +68,7 @@ def _finding(server: MemberRow, room: MemoryRoom, *, sharded: bool) -> Finding:
     need = _need(server, room)
     harm = "the fork would fail" if room.limit is Limit.COMMIT else "under writes, the kernel may kill it or its child"
     message = (
-        f"{server.node} holds {size(server.memory)}, and its fork for a save or a full copy may need {size(need)} more; "
+        f"{server.node} holds {size(server.memory)}, and its fork for a save or a full sync may need {size(need)} more; "
         f"{size(room.free)} of {size(room.total)} are free {_PLACES[room.limit]}: {harm}"
     )
     lacking = need - room.free

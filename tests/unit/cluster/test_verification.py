@@ -254,7 +254,7 @@ def test_slots_without_an_owner_are_counted_and_an_open_one_has_both_ends() -> N
     (finding,) = [f for f in found.findings if f.code == "slots-uncovered"]
     assert (finding.message, found.slots_served) == ("10 of 16,384 slots have no owner", 16_374)
     (finding,) = [f for f in report(DEFECTS["slot-open"][0](seen())).findings if f.code == "slot-open"]
-    assert finding.message == f"marked as moving: {at(0)} -> {at(2)}"
+    assert finding.message == f"a slot is marked as migrating: {at(0)} -> {at(2)}"
 
 
 @pytest.mark.parametrize("code", DEFECTS)
@@ -330,7 +330,7 @@ def test_copies_are_said_to_repeat_only_while_a_replica_waits() -> None:
     assert not [f for f in report(counted).findings if f.code == "copies-repeat"]
     (finding,) = [f for f in report(changed(counted, at(3), syncing=True)).findings if f.code == "copies-repeat"]
     assert (finding.subject, finding.severity) == ("shard-1", Severity.ERROR)
-    assert "4 full copies (replicas: 1)" in finding.message
+    assert "4 full syncs (replicas: 1)" in finding.message
     few = changed(loaded(seen(), 0, full_copies=3, cut_off=9), at(3), syncing=True)
     assert not [f for f in report(few).findings if f.code == "copies-repeat"]
 

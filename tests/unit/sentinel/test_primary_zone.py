@@ -47,4 +47,4 @@ def test_warnings(zones, codes):
 
 def test_each_zone_gets_its_verdict():
     *_, loss = domain_losses(on("aab"))
-    assert loss.message.endswith("(losing a needs a promotion; losing b needs nothing)")
+    assert loss.message.endswith("(losing a needs a promotion; losing b needs no action)")

@@ -38,7 +38,7 @@ def parting_hint(strangers: Sequence[StrangerState]) -> str:
     """What to do about these running strangers."""
     if not any(stranger.slots for stranger in strangers):
         return (
-            f"if such a node is yours, {_IF_OURS}. Otherwise reset none of our nodes, which have all the data: run "
+            f"if such a node is yours, {_IF_OURS}. Otherwise do not reset our nodes, which have all the data: run "
             f"CLUSTER RESET HARD on each of the others, or stop them; then  shardwright deploy {ENVIRONMENT}  forgets them"
         )
     return (

@@ -32,6 +32,6 @@ def _refused_writes(seat: Seat, primary: ObservedServer) -> Iterator[Finding]:
         hint = "bring its replicas back, or lower min-replicas-to-write"
         yield Finding("writes-refused", Severity.ERROR, seat.name, text, hint)
     if primary.load.paused:
-        text = f"{seat} is paused, so writes wait"
-        hint = f"a failover pauses it for seconds. If it persists: shardwright cli {ENVIRONMENT} {seat} CLIENT UNPAUSE"
+        text = f"{seat} is paused, so writes are blocked"
+        hint = f"a failover pauses it briefly. If it persists: shardwright cli {ENVIRONMENT} {seat} CLIENT UNPAUSE"
         yield Finding("writes-refused", Severity.ERROR, seat.name, text, hint)

@@ -21,7 +21,7 @@ BUFFERS = ("client-output-buffer-limit", "repl-backlog-size")
 """The settings of a primary that end a loop."""
 HINT = (
     "in cluster.yml, raise the replica class of client-output-buffer-limit, and repl-backlog-size; then  "
-    f"shardwright deploy {ENVIRONMENT}  sets them live. Or write less until the replica has its copy"
+    f"shardwright deploy {ENVIRONMENT}  sets them live. Or reduce writes until the replica has synced"
 )
 
 
@@ -38,8 +38,8 @@ def loop_findings(
     """An error if the primary at `seat` is in a loop."""
     if is_looping(primary, replicas):
         message = (
-            f"{seat} has started {primary.load.full_copies} full copies (replicas: {len(replicas)}), and cut "
-            f"{primary.load.cut_off} connections off whose buffer was full: such a copy never ends"
+            f"{seat} has started {primary.load.full_copies} full syncs (replicas: {len(replicas)}), and closed "
+            f"{primary.load.cut_off} connections at their output buffer limit: the sync keeps restarting"
         )
         yield Finding("copies-repeat", Severity.ERROR, subject, message, HINT)
 
@@ -81,6 +81,6 @@ def link_hint(replica: Seat, primary: ObservedServer, replicas: Sequence[Observe
     if is_looping(primary, replicas):
         return HINT
     return (
-        f"shardwright logs {ENVIRONMENT} {replica}  says why. A replica does not report that its disk is too full for "
-        "a copy (df -h), or that it can't reach its primary's port"
+        f"shardwright logs {ENVIRONMENT} {replica}  says why. Check two causes that a replica does not report: "
+        "its disk is too full for a sync (df -h), or it can't reach its primary's port"
     )

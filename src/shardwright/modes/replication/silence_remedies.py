@@ -17,10 +17,10 @@ CUT_OFF = frozenset({"timed-out", "unreachable"})
 _WAYS = {
     "unauthorised": "give the password that the servers have; to change it:  shardwright explain rotating  If it "
     "is lost:  shardwright explain incidents",
-    "refused": f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start; after a stop of all, "
-    f"shardwright start {ENVIRONMENT}  keeps the primaries",
-    "timed-out": f"check that its host is up; {FIREWALL}. Otherwise the server hangs: read its log, and see its "
-    "process (ps). State T means stopped: kill -CONT PID continues it",
+    "refused": f"shardwright deploy {ENVIRONMENT}  starts it, or says why it does not start; if all were stopped, "
+    f"shardwright start {ENVIRONMENT}  keeps the same primaries",
+    "timed-out": f"check that its host is up; {FIREWALL}. Otherwise the server hangs: read its log, and check its "
+    "process (ps). State T means stopped: kill -CONT PID resumes it",
     "unreachable": f"check that its host is up; {FIREWALL}",
     "loading": "wait until it has loaded its data",
     "tls-refused": f"see the findings on certificates: shardwright verify {ENVIRONMENT}",
@@ -55,8 +55,9 @@ def _end_script(silence: Silence) -> str:
     """Only the reply to the kill shows whether the script has written."""
     kill = "FUNCTION KILL" if runs_function(silence.detail) else "SCRIPT KILL"
     return (
-        f"it runs a script: wait, or end it:  shardwright cli {ENVIRONMENT} {silence.seat} {kill}  UNKILLABLE means that "
-        f"it has written; then only  shardwright cli {ENVIRONMENT} {silence.seat} SHUTDOWN NOSAVE  and  shardwright "
+        f"it is running a script: wait, or kill it:  shardwright cli {ENVIRONMENT} {silence.seat} {kill}  "
+        "UNKILLABLE means that the script has written data; "
+        f"in that case, only  shardwright cli {ENVIRONMENT} {silence.seat} SHUTDOWN NOSAVE  and  shardwright "
         f"deploy {ENVIRONMENT}  help. That loses the writes that are neither on its disk nor on a replica"
     )
 

@@ -30,6 +30,6 @@ def unsaved_findings(servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding
         is_replica = servers[seat].load.replicas is None
         if is_replica:
             severity = Severity.WARNING if rewrite.is_first else Severity.INFO
-            text = f"{seat} {rewrite}; if that follows a full copy, its disk still has the data from before"
-            hint = "wait until that ends before you stop its primary by hand"
+            text = f"{seat} {rewrite}; if this follows a full sync, the data on its disk is still stale"
+            hint = "wait for the AOF rewrite to finish before you stop its primary by hand"
             yield Finding("replica-unsaved", severity, str(seat), text, hint)

@@ -16,7 +16,7 @@ TWO_SITES = "shardwright explain sites"
 class ZoneLoss(StrEnum):
     """What follows from the loss of one zone."""
 
-    SURVIVED = "needs nothing"
+    SURVIVED = "needs no action"
     STOPS_WRITES = "stops writes"
     NEEDS_PROMOTION = "needs a promotion"
     LOSES_SHARD = "loses a shard"

@@ -30,7 +30,7 @@ BRING_CA = (
     "if shardwright made the CA, copy the directory tls from the machine that first deployed the cluster and put it "
     "beside cluster.yml; else name the CA of the servers in tls.ca"
 )
-LOAD = f"shardwright deploy {ENVIRONMENT}  lets the servers load it"
+LOAD = f"shardwright deploy {ENVIRONMENT}  makes the servers load it"
 _CA_NAME = re.compile(r"ca-[0-9a-f]{8}\.crt")
 
 Served = Mapping[Seat, str]
@@ -126,7 +126,7 @@ def other_cas(wanted: Certificates, running: Mapping[Seat, Settings]) -> tuple[S
 def ca_findings(seats: Sequence[Seat]) -> Iterator[Finding]:
     """One warning for all servers of `other_cas`."""
     if seats:
-        text = f"the CAs that {_who(seats)} loaded are not those of cluster.yml"
+        text = f"the CAs that {_who(seats)} loaded differ from those in cluster.yml"
         yield Finding("tls-not-loaded", Severity.WARNING, str(seats[0]), text, LOAD)
 
 

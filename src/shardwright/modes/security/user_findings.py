@@ -71,7 +71,7 @@ def _refused(shards: Iterable[Sequence[Seat]], told: Told, unlike: Collection[Se
         if seat in unlike:
             continue
         others = ", ".join(member.name for member in closed)
-        message = f"{seat.name} could not replicate {others} after a failover: its login is refused"
+        message = f"{seat.name} could not replicate from {others} after a failover: its login is refused"
         hint = "CONFIG SET masteruser and masterauth there to what the other members of its shard have"
         yield Finding("replication-login", Severity.ERROR, seat.name, message, hint)
 
@@ -107,7 +107,7 @@ def administrators(told: Told, named: Collection[str], noun: str = "node") -> It
                 places.setdefault((user.name, user.open), []).append(seat.name)
     for (name, is_open), where in sorted(places.items()):
         does = "may run every command" + (" and needs no password" if is_open else "")
-        message = f"the user {name} {does} on {len(where)} of {len(told)} {noun}s, and cluster.yml does not name it"
+        message = f"the user {name} {does} on {len(where)} of {len(told)} {noun}s, and is not in cluster.yml"
         severity, code = (Severity.ERROR, "user-open") if is_open else (Severity.WARNING, "user-unnamed")
         yield Finding(code, severity, name, message, f"if nobody needs it: ACL DELUSER {name} on every {noun}")
 
@@ -124,7 +124,7 @@ def _further(told: Told, named: Collection[str]) -> Iterator[Finding]:
         message = (
             f"{number} of {len(told)} nodes have the user {name}, which is not in cluster.yml; a restart removes it"
         )
-        yield Finding("user-kept", Severity.INFO, name, message, "to keep it, write it under users in cluster.yml")
+        yield Finding("user-kept", Severity.INFO, name, message, "to keep it, add it under users in cluster.yml")
 
 
 def exposed(name: str, addresses: Mapping[Seat, tuple[str, int]], told: Told) -> Iterator[Finding]:

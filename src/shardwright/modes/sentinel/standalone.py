@@ -15,7 +15,7 @@ from shardwright.modes.sentinel.state import ServerView, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.modules import removed_modules
 
-_BACK = "put mode: sentinel back. For the way to one server, see  shardwright explain not-alone"
+_BACK = "put mode: sentinel back. To scale down to one server, see  shardwright explain not-alone"
 
 
 def refuse_watched(state: State) -> None:

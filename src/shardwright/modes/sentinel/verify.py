@@ -98,12 +98,12 @@ def _agreement(topology: Topology, state: State) -> Iterator[Finding]:
                 "sentinel-tilt", Severity.ERROR, str(seat), text, "check the host's clock and load; wait 30 s"
             )
         for other in sorted(view.names - {name}):
-            text = f"{seat} watches a primary {other}, and cluster.yml calls it {name}"
+            text = f"{seat} monitors a primary named {other}, but cluster.yml calls it {name}"
             yield Finding("primary-renamed", Severity.ERROR, str(seat), text, f"send it: SENTINEL REMOVE {other}")
         if view.watch is None:
             yield Finding("sentinel-idle", Severity.ERROR, str(seat), f"{seat} does not watch {name}", f"run: {DEPLOY}")
         elif view.watch.doubts:
-            text = f"{seat} says {', '.join(view.watch.doubts)} of the primary {state.called(view.watch.primary)}"
+            text = f"{seat} reports {', '.join(view.watch.doubts)} for the primary {state.called(view.watch.primary)}"
             yield Finding(
                 "primary-doubted",
                 Severity.ERROR,
@@ -126,7 +126,7 @@ def _quorum(topology: Topology, state: State) -> Iterator[Finding]:
     watches = state.watches
     for seat, watch in watches.items():
         if watch.no_quorum:
-            hint = "bring the other Sentinels back: until then nothing replaces a primary that fails"
+            hint = "bring the other Sentinels back: until then, no failover is possible"
             yield Finding("sentinel-no-quorum", Severity.ERROR, str(seat), f"{seat}: {watch.no_quorum}", hint)
         for name, value in topology.options:
             if (found := watch.options.get(name, "nothing")) != value:
@@ -143,7 +143,7 @@ def _known(topology: Topology, state: State) -> Iterator[Finding]:
     wrong = {s: w for s, w in state.watches.items() if (len(w.sentinels), len(w.replicas)) != (others, replicas)}
     for seat, watch in wrong.items():
         text = f"{seat} knows {len(watch.sentinels)} other Sentinels and {count(len(watch.replicas), 'replica')}"
-        hint = f"{DEPLOY}  lets Sentinels forget those that are down; if others still run, stop them first"
+        hint = f"{DEPLOY}  makes the Sentinels forget members that are down; stop any extra ones first"
         yield Finding("sentinel-counts", Severity.ERROR, str(seat), f"{text}, wanted {others} and {replicas}", hint)
     for seat, watch in state.watches.items():
         if lost := unreached(watch, state):
@@ -176,11 +176,11 @@ def _roles(topology: Topology, state: State) -> Iterator[Finding]:
             yield Finding("role-differs", Severity.ERROR, str(seat), text, f"run: {DEPLOY}")
         elif not view.primary_link_up:
             lost = True
-            text = f"{seat} has no link to its primary {named}, or no whole copy yet"
+            text = f"{seat} has no link to its primary {named}, or has not finished its full sync"
             hint = link_hint(seat, state.servers[named], state.replicas_of(named))
             yield Finding("replica-link-down", Severity.ERROR, str(seat), text, hint)
     if not lost and len(state.servers) == len(topology.nodes):
-        replicas = count(len(topology.nodes) - 1, "replica copies", "replicas copy")
+        replicas = count(len(topology.nodes) - 1, "replica follows", "replicas follow")
         text = f"{named} says that it is the primary, and {replicas} it"
         yield Finding("roles-confirmed", Severity.OK, str(named), text)
 
@@ -209,7 +209,7 @@ def _sites(topology: Topology, state: State) -> Iterator[Finding]:
             f"{most} of {len(topology.sentinels)} Sentinels are in zone {fullest}: no failover is possible without that "
             "zone, and if it is cut off, it elects a primary of its own"
         )
-        hint = f"run a Sentinel at a third place, on a host with  instances: 0; see {TWO_SITES}"
+        hint = f"run a Sentinel at a third site, on a host with  instances: 0; see {TWO_SITES}"
         yield Finding("domain-shared", Severity.WARNING, fullest, text, hint)
 
 

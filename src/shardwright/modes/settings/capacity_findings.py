@@ -53,11 +53,9 @@ def _lowered(seat: Seat, limit: int, least: int, severity: Severity) -> Finding:
             "runtime), or set maxclients in cluster.yml. If somebody has lowered it, run there: "
             f"CONFIG SET maxclients {least}"
         )
-        return Finding(
-            "open-files-low", severity, seat.name, f"{message}: its limit of open files may be too low", hint
-        )
+        return Finding("open-files-low", severity, seat.name, f"{message}: its open file limit may be too low", hint)
     hint = f"shardwright cli {ENVIRONMENT} {seat} CONFIG SET maxclients {least}  or set maxclients in cluster.yml"
-    return Finding("setting-differs", severity, seat.name, f"{message}: somebody has set its maxclients", hint)
+    return Finding("setting-differs", severity, seat.name, f"{message}: maxclients was changed on the server", hint)
 
 
 def _is_file_limit(files: int, needed: int) -> bool:
@@ -74,6 +72,6 @@ def full_memory(seat: Seat, primary: ObservedServer) -> Iterator[Finding]:
     if not limit or primary.settings.get(POLICY) != KEEPS_ALL or used < limit * NEARLY:
         return
     does = "refuses writes with OOM" if used >= limit else "will soon refuse writes with OOM"
-    message = f"{seat} uses {used:,} of {limit:,} bytes of maxmemory, deletes nothing ({KEEPS_ALL}) and {does}"
+    message = f"{seat} uses {used:,} of {limit:,} bytes of maxmemory, evicts no keys ({KEEPS_ALL}) and {does}"
     hint = "raise maxmemory in cluster.yml and deploy (it is set live), add shards, or delete keys; a restart frees nothing"
     yield Finding("memory-full", Severity.ERROR if used >= limit else Severity.WARNING, seat.name, message, hint)

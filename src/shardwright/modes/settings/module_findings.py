@@ -39,7 +39,7 @@ def _differences(wanted: Wanted, lists: Mapping[Seat, tuple[ModuleState, ...]]) 
         if missing_modules(wanted.modules, loaded):
             yield Finding("module-missing", Severity.ERROR, str(seat), f"{seat}: {reasons}", _RESTART)
         elif lacking:
-            message = f"{seat} lacks {lacking}, which other servers have: it could not copy their keys"
+            message = f"{seat} lacks {lacking}, which other servers have: it would fail to replicate their keys"
             yield Finding("module-missing", Severity.ERROR, str(seat), message, _RESTART)
         elif reasons:
             yield Finding("module-differs", Severity.WARNING, str(seat), f"{seat}: {reasons}", _RESTART)

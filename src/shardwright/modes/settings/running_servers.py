@@ -108,15 +108,15 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
     settings = {**dict(wanted.settings), **dict(wanted.live)}
     if is_unsynced(server):
         settings = without_hold(settings)
-        message = f"{seat} has restarted as a replica, and is still held: it can't be elected"
-        hint = f"that ends when it has synced; if it does not: shardwright deploy {ENVIRONMENT}"
+        message = f"{seat} has restarted as a replica, and is still held: it is excluded from failover"
+        hint = f"the hold ends when it has synced; if it persists: shardwright deploy {ENVIRONMENT}"
         yield Finding("setting-differs", Severity.WARNING, str(seat), message, hint)
     if is_held(server):
         settings = without_hold(settings)
-        message = f"{seat} has started without data, so it is held: it feeds no replica, and can't be elected"
-        hint = (
-            f"shardwright deploy {ENVIRONMENT}  gives it its place and releases it; do not change its settings by hand"
+        message = (
+            f"{seat} has started without data, so it is held: no replica can sync from it, and it can't be elected"
         )
+        hint = f"shardwright deploy {ENVIRONMENT}  assigns its role and releases it; do not change its settings by hand"
         yield Finding("setting-differs", Severity.ERROR, str(seat), message, hint)
     for name, value in differing_settings(settings, server.settings, server.product, server.version).items():
         found = server.settings.get(name)
@@ -131,7 +131,7 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
             yield Finding("setting-unknown", Severity.WARNING, subject, message, hint)
         elif seat in wanted.left_out:
             message = f"{subject} runs with {name} {found}, wanted {value}; its host is left out of this run"
-            hint = "run the deploy for all hosts: a setting changes together with its file"
+            hint = "run the deploy for all hosts: a setting is only changed together with its configuration file"
             yield Finding("setting-left-out", Severity.WARNING, subject, message, hint)
         elif is_live(name, server.product, server.version):
             message = f"{subject} runs with {name} {found}, wanted {value}"

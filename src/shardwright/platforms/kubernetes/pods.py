@@ -26,7 +26,7 @@ HOPELESS = {
     "InvalidImageName": "correct kubernetes.image",
     "CreateContainerConfigError": "kubectl describe pod {pod}",
     "CreateContainerError": "kubectl describe pod {pod}",
-    "CrashLoopBackOff": "correct what the server says;  kubectl logs {pod} -c server  has more",
+    "CrashLoopBackOff": "fix the error that the server reports;  kubectl logs {pod} -c server  has more",
     "RunContainerError": "kubectl describe pod {pod}",
     "OOMKilled": "raise kubernetes.resources.limits.memory, or lower settings.maxmemory",
     "FailedCreate": "the namespace's rules or quota refuse the pod: change them, or cluster.yml (for user IDs: "
@@ -34,12 +34,12 @@ HOPELESS = {
 }
 """Reasons that don't go away by waiting, and what to do. ``{pod}`` stands for namespace and name."""
 SLOW = {
-    "ErrImagePull": "see whether the node reaches the registry, and kubernetes.imagePullSecrets",
-    "ImagePullBackOff": "see whether the node reaches the registry, and kubernetes.imagePullSecrets",
+    "ErrImagePull": "check that the node reaches the registry, and check kubernetes.imagePullSecrets",
+    "ImagePullBackOff": "check that the node reaches the registry, and check kubernetes.imagePullSecrets",
     "FailedScheduling": "add nodes, or lower kubernetes.resources, spread or kubernetes.nodeSelector",
     "FailedMount": "fix the reported problem: the server, its export or the pod's directory there",
-    "FailedAttachVolume": "see the volume that it names: kubectl get pv",
-    "Terminating": "see whether its node answers: kubectl get nodes; one that is gone for good must be deleted there",
+    "FailedAttachVolume": "check the volume in the message: kubectl get pv",
+    "Terminating": "check that its node is Ready: kubectl get nodes; if the node is gone for good, delete its Node object",
     "ProvisioningFailed": "see the StorageClass: kubernetes.storage.storageClassName",
     "FailedBinding": "see the volume and its claim: kubectl get pv,pvc",
 }

@@ -33,7 +33,7 @@ def refuse_shrinking(needs: Needs, pods: Mapping[str, PodState], claims: Collect
         raise PlanError(
             "not-alone",
             f"cluster.yml has mode: standalone, and these belong to mode: sentinel: {', '.join(sorted(found))}",
-            hint="put mode: sentinel back. For the way to one server, see  shardwright explain not-alone",
+            hint="put mode: sentinel back. To scale down to one server, see  shardwright explain not-alone",
         )
 
 

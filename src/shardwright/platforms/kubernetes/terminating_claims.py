@@ -26,9 +26,9 @@ def claim_losses(claims: Claims) -> dict[str, str]:
 def terminating_findings(claims: Claims, *, replicas: int) -> Iterator[Finding]:
     """A warning for each terminating claim, with the way that keeps its data."""
     for pod in claim_losses(claims):
-        text = f"somebody has deleted the claim data-{pod}: when {pod} ends, it comes back without its data"
+        text = f"somebody has deleted the claim data-{pod}: when {pod} terminates, it comes back without its data"
         if replicas:
-            hint = f"shardwright restart {ENVIRONMENT} {pod}  gives it a new volume, with a copy from its shard"
+            hint = f"shardwright restart {ENVIRONMENT} {pod}  gives it a new volume, and resyncs it from its shard"
             yield Finding("volume-terminating", Severity.WARNING, pod, text, hint)
         else:
             hint = (

@@ -103,7 +103,7 @@ def _unlocated(holder: Seat, keys: int) -> Finding:
 
 
 def _moving(seat: Seat) -> Finding:
-    message = f"{seat} is moving slots, so its keys were not counted, and may not have been compared with their copies"
+    message = f"{seat} is moving slots, so its keys were not counted, and may not have been compared with its replicas"
     hint = "a deploy waits until that ends; see  shardwright explain keys-uncounted"
     return Finding("keys-uncounted", Severity.WARNING, str(seat), message, hint)
 

@@ -48,7 +48,7 @@ def _finding(name: str, primary: NodeState, others: list[NodeState], usual: int)
     if len(primary.slots) >= _CAUSE * slots:
         hint = "it has more slots: a deploy evens them out"
     elif primary.view.keys >= _CAUSE * max(keys, 1) and primary.view.keys > len(primary.slots):
-        hint = "keys with the same {hash tag} stay in one shard, however many you add: use more different tags"
+        hint = "keys with the same {hash tag} stay in one shard, even if you add shards: use more distinct tags"
     else:
         hint = f"split its largest keys; to list them:  shardwright cli {ENVIRONMENT} {primary.seat} --memkeys"
     return Finding("shard-oversized", Severity.WARNING, name, message, hint)

@@ -62,13 +62,13 @@ def _problem(replica: NodeState, primary: NodeState, state: ClusterState) -> _Pr
     """The first reason why `replica` could not take over from `primary`; None if it could."""
     view = replica.view
     if replica.primary_id != primary.id:
-        return "replica-misplaced", f"is no replica of {primary.seat}", "run the deploy again"
+        return "replica-misplaced", f"is not a replica of {primary.seat}", "run the deploy again"
     if not view.primary_link_up:
         hint = link_hint(replica.seat, primary.view, state.replicas_of(primary))
         return "replica-link-down", f"has lost the link to its primary {primary.seat}", hint
     hint = f"wait; if it persists, see its log and the network; then: shardwright verify {ENVIRONMENT}"
     if view.syncing:
-        return "replica-out-of-sync", "is still copying", hint
+        return "replica-out-of-sync", "is still syncing with its primary", hint
     if (lag := lag_of(replica, primary)) > LAG_LIMIT:
         return "replica-out-of-sync", f"is {lag:,} bytes behind", hint
     if lacks_keys(replica, primary):

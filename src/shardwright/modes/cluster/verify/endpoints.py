@@ -26,9 +26,9 @@ def endpoints(state: ClusterState) -> Iterator[Finding]:
                 message = (
                     f"{seat.name} sends clients to `?` instead of {', '.join(unnamed)}: no hostname is announced there"
                 )
-                hint = f"write hostname: NAME to each host in cluster.yml, or set {TYPE} to ip; then deploy"
+                hint = f"set hostname: NAME for each host in cluster.yml, or set {TYPE} to ip; then deploy"
                 yield Finding("endpoint-unknown", Severity.ERROR, seat.name, message, hint)
         elif kind == "unknown-endpoint" and len(places) > 1:
-            message = f"{seat.name} names only a port to redirected clients, and the nodes have {len(places)} addresses"
+            message = f"{seat.name} redirects clients with a port only, but the nodes have {len(places)} addresses"
             hint = f"this works only behind one proxy for all nodes; otherwise set {TYPE} to ip"
             yield Finding("endpoint-unknown", Severity.WARNING, seat.name, message, hint)

@@ -21,10 +21,10 @@ def functions(state: ClusterState) -> Iterator[Finding]:
         usual, _ = Counter(code for code in found.values() if code is not None).most_common(1)[0]
         lacking = [seat for seat, code in found.items() if code is None]
         others = [seat for seat, code in found.items() if code not in (None, usual)]
-        said = [f"missing on {', '.join(lacking)}"] * bool(lacking) + [f"another one on {', '.join(others)}"] * bool(
+        said = [f"missing on {', '.join(lacking)}"] * bool(lacking) + [f"different code on {', '.join(others)}"] * bool(
             others
         )
         if said:
             message = f"the function library {library} is not the same on all primaries: {'; '.join(said)}"
-            hint = "FUNCTION LOAD REPLACE the right code on each of these; a deploy never overwrites a library"
+            hint = "run FUNCTION LOAD REPLACE with the right code on each of them; a deploy never overwrites a library"
             yield Finding("functions-differ", Severity.ERROR, ", ".join([*lacking, *others]), message, hint)

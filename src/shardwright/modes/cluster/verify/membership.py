@@ -59,7 +59,7 @@ def _voters(topology: Topology, state: ClusterState) -> Iterator[Finding]:
         places = ", ".join(f"{s.address or 'no address'}:{s.port}" for s in gone)
         message = f"{len(gone)} of {owner_count(state)} primaries are gone ({places}): no replica can be elected"
         hint = (
-            f"bring back at least {missing} of them with their data; the nodes elect the others. If they stay down,  "
+            f"bring back at least {missing} of them with their data; the others then fail over. If they stay down,  "
             f"shardwright deploy {ENVIRONMENT}  names the replicas that can take over, and what that would lose"
         )
         if heirs := [heir.seat for owner in gone if (heir := heir_of(state, owner))]:
@@ -73,7 +73,11 @@ def _duplicates(state: ClusterState) -> Iterator[Finding]:
     for node_id, places in state.duplicates:
         where = " and ".join(map(str, places))
         yield Finding(
-            "duplicate-node-id", Severity.ERROR, where, f"both say that they are {node_id[:8]}", "stop the clone"
+            "duplicate-node-id",
+            Severity.ERROR,
+            where,
+            f"two nodes have the same node ID {node_id[:8]}",
+            "stop the clone",
         )
 
 
@@ -91,7 +95,7 @@ def _strangers(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             "dead-member" if dead else "unknown-member",
             Severity.WARNING if dead and not stranger.slots else Severity.ERROR,
             where,
-            f"{len(stranger.known_by)} of our nodes list {stranger.id[:8]} at {where}, which cluster.yml does not name"
+            f"{len(stranger.known_by)} of our nodes list {stranger.id[:8]} at {where}, which is not in cluster.yml"
             + (" (dead)" if dead else ""),
             "run a deploy: all nodes then forget it" if dead else hint,
         )
@@ -118,7 +122,12 @@ def _acquaintance(topology: Topology, state: ClusterState) -> Iterator[Finding]:
         others = names.keys() - {seen.id}
         for code, ids, text, hint in (
             ("node-unknown", others - seen.knows, "does not know", "run a deploy: it introduces them"),
-            ("address-differs", others & seen.misplaced, "has an old or wrong address of", "check cluster-announce-ip"),
+            (
+                "address-differs",
+                others & seen.misplaced,
+                "has a stale or wrong address for",
+                "check cluster-announce-ip",
+            ),
             (
                 "link-down",
                 (others & seen.cut) - seen.misplaced,

@@ -25,12 +25,11 @@ def memory(topology: Topology, state: ClusterState) -> Iterator[Finding]:
             yield from full_memory(node.seat, node.view)
         elif policy not in ("", KEEPS_ALL) and not chosen:
             message = (
-                f"{name} deletes keys when its memory is full ({POLICY} "
-                f"{policy}), but cluster.yml does not ask for that"
+                f"{name} evicts keys when its memory is full ({POLICY} {policy}), but cluster.yml does not ask for that"
             )
-            hint = f"CONFIG SET {POLICY} {KEEPS_ALL} there; where it is a cache, write {POLICY} into cluster.yml"
+            hint = f"CONFIG SET {POLICY} {KEEPS_ALL} on that server; if it is a cache, set {POLICY} in cluster.yml"
             yield Finding("eviction-on", Severity.WARNING, name, message, hint)
     if limited and chosen not in ("", KEEPS_ALL):
-        message = f"cluster.yml says {POLICY} {chosen}: keys are deleted when memory is full: only good for a cache"
-        hint = f"if no key may be lost, write {POLICY}: {KEEPS_ALL}"
+        message = f"cluster.yml sets {POLICY} {chosen}, which evicts keys when memory is full; use it only for a cache"
+        hint = f"if no key may be lost, set {POLICY}: {KEEPS_ALL}"
         yield Finding("eviction-on", Severity.INFO, topology.name, message, hint)

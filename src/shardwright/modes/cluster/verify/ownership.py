@@ -38,7 +38,7 @@ def _all_asked(topology: Topology, state: ClusterState) -> bool:
 def lost_shards(state: ClusterState) -> Iterator[Finding]:
     """Report slots whose data no server is known to have. The use case adds the backup to the hint."""
     for owner in lost_owners(state):
-        text = f"the owner of the slots {owner.slots} has failed, and no server that answers has a copy"
+        text = f"the owner of the slots {owner.slots} has failed, and no reachable server has a copy"
         hint = f"if a disk still has this data, shardwright deploy {ENVIRONMENT}  starts its server"
         yield Finding(HazardKind.LOSES_SHARD, Severity.ERROR, str(owner.slots), text, hint)
 
@@ -58,7 +58,11 @@ def _owners(state: ClusterState) -> Iterator[Finding]:
     for dispute in state.disputes:
         who = " and ".join(map(str, dispute.claimants))
         yield Finding(
-            "slots-claimed-twice", Severity.ERROR, str(dispute.slots), f"claimed by {who}", "compare both nodes"
+            "slots-claimed-twice",
+            Severity.ERROR,
+            str(dispute.slots),
+            f"the same slots are claimed by {who}",
+            "compare both nodes",
         )
 
 
@@ -74,7 +78,11 @@ def _open(state: ClusterState) -> Iterator[Finding]:
     for slot in state.open_slots:
         ends = f"{slot.source or 'nobody'} -> {slot.target or 'nobody'}"
         yield Finding(
-            "slot-open", Severity.ERROR, str(slot.slot), f"marked as moving: {ends}", "run a deploy: it closes the slot"
+            "slot-open",
+            Severity.ERROR,
+            str(slot.slot),
+            f"a slot is marked as migrating: {ends}",
+            "run a deploy: it closes the slot",
         )
 
 

@@ -74,7 +74,7 @@ def _shards_in_one_zone(topology: Topology) -> Iterator[Finding]:
     for shard, better in zip(topology.shards, mixed.shards, strict=True):
         if is_in_one_zone(shard.members) and not is_in_one_zone(better.members):
             text = f"all members of {shard.name} are in zone {shard.primary.zone}, though another zone has room"
-            hint = f"shardwright deploy {ENVIRONMENT} --rebalance-replicas  swaps replicas; each takes a full copy"
+            hint = f"shardwright deploy {ENVIRONMENT} --rebalance-replicas  swaps replicas; each needs a full sync"
             yield Finding("domain-shared", Severity.WARNING, shard.name, text, hint)
 
 
@@ -109,8 +109,8 @@ def _finding(topology: Topology, level: str, count: int, lost: tuple[str, ...], 
     message = f"the cluster would not survive the loss of {level} {names}"
     few = f"{count} {level}{'' if count == 1 else 's'}"
     hint = (
-        "bring back what is silent or unlinked, and allow replicas to take over (cluster-replica-no-failover no); then  "
-        f"shardwright deploy {ENVIRONMENT}  hands primaries over"
+        "bring back unreachable or disconnected servers, and allow failover (cluster-replica-no-failover no); then  "
+        f"shardwright deploy {ENVIRONMENT}  spreads the primaries by failover"
         if possible
         else f"use three or more {level}s, and keep each shard's members apart (now: {few})"
     )

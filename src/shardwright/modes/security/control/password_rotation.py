@@ -337,7 +337,7 @@ def refused(seats: Sequence[Seat], security: Security, who: str = "") -> Observa
     fields = " or ".join([*(f"security.{name.value}" for name in passwords(security)), *_named(security)])
     if not fields:
         hint = (
-            "give the servers' password as security.password. To do without one: with the old cluster.yml, stop the "
+            "give the servers' password as security.password. To remove the password: with the old cluster.yml, stop the "
             f"cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  and deploy "
             "with the new one"
         )

@@ -73,7 +73,7 @@ def _logins(
 ) -> Iterator[Finding]:
     found = [*standing_findings({**servers, **sentinels}, stale_files=rotation.stale_files)]
     for seat in (seat for seat, one in sentinels.items() if not one.replicates):
-        text = f"{seat} does not have the login of cluster.yml for other Sentinels (sentinel-user, sentinel-pass)"
+        text = f"{seat} does not log in to other Sentinels as cluster.yml specifies (sentinel-user, sentinel-pass)"
         found.append(Finding("user-unlike", Severity.WARNING, seat.name, text, "run a deploy: it sets them"))
     yield from found
     if servers and not found and rotation.security.requires_login:

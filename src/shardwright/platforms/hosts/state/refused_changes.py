@@ -97,7 +97,7 @@ def _layout(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shardw
         yield PlanError(
             "not-alone",
             f"{who}: {blueprint.cluster} is deployed there with Sentinels, and cluster.yml has mode: standalone",
-            hint="put mode: sentinel back. For the way to one server, see  shardwright explain not-alone",
+            hint="put mode: sentinel back. To scale down to one server, see  shardwright explain not-alone",
         )
     for key, was in sorted(other):
         stop = f"To change it: with the old cluster.yml, {STOP_FIRST} with the new one"

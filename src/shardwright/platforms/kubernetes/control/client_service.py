@@ -71,7 +71,7 @@ class ClientService:
             yield self._broken(f"has no endpoint for {', '.join(missing)}, which are Ready")
             return
         elif strangers := sorted(endpoints - self._own_pods()):
-            yield self._broken(f"also sends clients to {', '.join(strangers)}, which are no members")
+            yield self._broken(f"also sends clients to {', '.join(strangers)}, which are not members")
             return
         yield self._try(service, ready[0])
 
@@ -103,7 +103,7 @@ class ClientService:
         return Finding("service-unreachable", Severity.ERROR, self.name, f"Service {self.name} {text}", hint)
 
     def _unproved(self, what: str, why: str) -> Finding:
-        text = f"the proof of Service {self.name} leaves out {what}: {why}"
+        text = f"Service {self.name} was checked without testing {what}: {why}"
         return Finding("service-unproved", Severity.WARNING, self.name, text, _ROLE)
 
 

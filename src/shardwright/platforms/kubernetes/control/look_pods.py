@@ -50,7 +50,7 @@ class Places:
         """See `ports.Addresses.endpoint`."""
         if seat.name not in self.endpoints:
             text = f"{seat} has no address: there is no Service of that name"
-            raise ObservationError("address-unknown", text, hint="deploy: it makes the Service again")
+            raise ObservationError("address-unknown", text, hint="deploy: it recreates the Service")
         return self.endpoints[seat.name]
 
     def connect(self, seat: Seat, endpoint: Endpoint, timeout: float) -> socket.socket:
@@ -138,6 +138,6 @@ def _doubts(spec: ClusterSpec, zones: Mapping[str, str] | None, pods: Iterable[P
         text = f"cluster.yml says spread: zone, but these nodes have no zone: {', '.join(bare)}"
         hint = f"kubectl label node NODE {ZONE_LABEL}=ZONE"
         return (Finding("zones-unknown", Severity.ERROR, spec.name, text, hint),) if bare else ()
-    text = "this user may not read nodes, so nothing proves that the members of a shard run in different zones"
-    hint = "bind the ClusterRole to this user that this prints:  shardwright explain kubernetes-role"
+    text = "this user may not read nodes, so this run can't check that the members of a shard run in different zones"
+    hint = "give this user the ClusterRole that this command prints:  shardwright explain kubernetes-role"
     return (Finding("zones-unknown", Severity.WARNING, spec.name, text, hint),)

@@ -63,8 +63,8 @@ def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[F
             yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
     for pod in pods:
         for container, time in pod.oom_kills:
-            text = f"pod {pod.name}: its {container} ran out of memory at {time} (OOMKilled), and was started again"
-            hint = "raise its limit on memory in cluster.yml; for a server, you can also lower settings.maxmemory"
+            text = f"pod {pod.name}: its {container} ran out of memory at {time} (OOMKilled), and was restarted"
+            hint = "raise its memory limit in cluster.yml; for a server, you can also lower settings.maxmemory"
             yield Finding("pod-oom-killed", Severity.WARNING, pod.name, text, hint)
 
 

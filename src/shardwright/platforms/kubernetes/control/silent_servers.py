@@ -22,7 +22,7 @@ def silence_cause(api: Api, pod: str) -> Finding | None:
     log = f"kubectl logs -n {api.namespace} {pod} -c server"
     match cause:
         case "disk":
-            hint = "bring back its disk or NFS server, and it goes on by itself. A restart would lose unsaved writes"
+            hint = "bring back its disk or NFS server, and it resumes by itself. A restart would lose unsaved writes"
             return Finding("storage-silent", Severity.ERROR, pod, "its server waits for its disk", hint)
         case "full":
             hint = "stop the client that holds the most connections. If all are needed, then raise maxclients"
@@ -32,5 +32,5 @@ def silence_cause(api: Api, pod: str) -> Finding | None:
             return Finding("node-silent", Severity.ERROR, pod, text, f"wait, and read its log:  {log}")
         case "stopped" | "stuck":
             hint = f"its liveness probe restarts it. Read its log:  {log}"
-            return Finding("node-silent", Severity.ERROR, pod, f"the process of its server is {cause}", hint)
+            return Finding("node-silent", Severity.ERROR, pod, f"its server process is {cause}", hint)
     return None

@@ -229,8 +229,8 @@ def check_class(
         return ()
     found = if_allowed(lambda: api.objects("StorageClass"))
     if found is None:
-        text = "this user may not read StorageClasses, so nothing proves that the data is kept when a claim is deleted"
-        hint = "bind the ClusterRole to this user that this prints:  shardwright explain kubernetes-role"
+        text = "this user may not read StorageClasses, so this run can't check that the data is kept when a claim is deleted"
+        hint = "give this user the ClusterRole that this command prints:  shardwright explain kubernetes-role"
         return (Finding("volumes-unknown", Severity.WARNING, spec.name, text, hint),)
     classes = {one["metadata"]["name"]: one for one in found}
     new = kube.storage_class or _default_class(classes)
