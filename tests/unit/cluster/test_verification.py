@@ -254,7 +254,7 @@ def test_slots_without_an_owner_are_counted_and_an_open_one_has_both_ends() -> N
     (finding,) = [f for f in found.findings if f.code == "slots-uncovered"]
     assert (finding.message, found.slots_served) == ("10 of 16,384 slots have no owner", 16_374)
     (finding,) = [f for f in report(DEFECTS["slot-open"][0](seen())).findings if f.code == "slot-open"]
-    assert finding.message == f"a slot is marked as migrating: {at(0)} -> {at(2)}"
+    assert finding.message == f"slot {finding.subject} is marked as migrating: {at(0)} -> {at(2)}"
 
 
 @pytest.mark.parametrize("code", DEFECTS)

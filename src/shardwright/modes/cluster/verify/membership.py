@@ -76,7 +76,7 @@ def _duplicates(state: ClusterState) -> Iterator[Finding]:
             "duplicate-node-id",
             Severity.ERROR,
             where,
-            f"two nodes have the same node ID {node_id[:8]}",
+            f"{where} have the same node ID {node_id[:8]}",
             "stop the clone",
         )
 

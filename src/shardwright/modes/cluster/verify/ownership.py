@@ -61,7 +61,7 @@ def _owners(state: ClusterState) -> Iterator[Finding]:
             "slots-claimed-twice",
             Severity.ERROR,
             str(dispute.slots),
-            f"the same slots are claimed by {who}",
+            f"the slots {dispute.slots} are claimed by {who}",
             "compare both nodes",
         )
 
@@ -81,7 +81,7 @@ def _open(state: ClusterState) -> Iterator[Finding]:
             "slot-open",
             Severity.ERROR,
             str(slot.slot),
-            f"a slot is marked as migrating: {ends}",
+            f"slot {slot.slot} is marked as migrating: {ends}",
             "run a deploy: it closes the slot",
         )
 
