@@ -1,4 +1,4 @@
-"""One way to wait, to work in parallel, to report a phase, to preview and to refuse. Each exception is listed, or says why."""
+"""One way to wait, work in parallel, report a phase, preview and refuse. Each exception is listed, or says why."""
 
 from __future__ import annotations
 

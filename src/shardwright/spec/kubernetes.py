@@ -12,13 +12,14 @@ import shlex
 from pathlib import Path as FilePath
 
 from shardwright.engines.values import bytes_of
-from shardwright.spec import expose, kubernetes_storage, policies, resources
+from shardwright.spec import expose, kubernetes_storage, policies
 from shardwright.spec.draft import Draft
 from shardwright.spec.file_access import absence
 from shardwright.spec.kubernetes_storage import class_of, export_of, has_empty_dir
 from shardwright.spec.memory_room import fitting_maxmemory, most
 from shardwright.spec.model import Access, Domain, HostSpec, KubernetesSpec, Product
-from shardwright.spec.quantity import bytes_of_quantity, stored_size
+from shardwright.spec.names import nearest, quoted
+from shardwright.spec.quantity import bytes_of_quantity, is_quantity, stored_size
 from shardwright.spec.schema import EngineSection, KubernetesSection, NodeSection, PersistenceSection
 from shardwright.spec.security import local_path, ssh_login
 
@@ -40,6 +41,7 @@ MEANINGLESS = {
 """Top-level fields that have no meaning for pods, and what to use instead."""
 _POD_FIELDS = ("nodeSelector", "tolerations", "priorityClassName", "imagePullSecrets")
 _OWN_LABELS = tuple(f"app.kubernetes.io/{name}" for name in ("name", "instance", "managed-by"))
+_KNOWN = ("cpu", "memory", "ephemeral-storage")
 
 
 def node_label(namespace: str, cluster: str) -> str:
@@ -73,7 +75,7 @@ def check(draft: Draft) -> None:
     _engine(draft, section)
     if section is not None:
         _labels(draft, section)
-        resources.check(draft, section)
+        _resources(draft, section)
         policies.check(draft, section)
         _memory(draft, section)
         kubernetes_storage.check(draft, section)
@@ -215,3 +217,24 @@ def _memory(draft: Draft, section: KubernetesSection) -> None:
 def _limit(section: KubernetesSection) -> int:
     """Memory limit of a container in bytes; 0 for none."""
     return bytes_of_quantity(str(section.resources.limits.get("memory", "")))
+
+
+def _resources(draft: Draft, section: KubernetesSection) -> None:
+    """Adds every unknown resource and malformed amount to `draft`.
+
+    Kubernetes ignores a misspelled limit, or refuses it only later.
+    """
+    for field, resources in (("resources", section.resources), ("sidecarResources", section.sidecarResources)):
+        for kind, amounts in resources.model_dump().items():
+            for name, amount in amounts.items():
+                _check_amount(draft, ("kubernetes", field, kind, name), str(amount))
+
+
+def _check_amount(draft: Draft, at: tuple[str, ...], amount: str) -> None:
+    name = at[-1]
+    if name not in _KNOWN and not name.startswith("hugepages-") and "/" not in name:
+        wanted = f"one of {', '.join(_KNOWN)}, hugepages-SIZE, DOMAIN/NAME"
+        draft.refuse("unknown-key", at, name[:60], wanted, nearest(name, _KNOWN) or "remove it", key=True)
+    elif not is_quantity(amount):
+        hint = "a number, or one with m, Mi, Gi or Ti"
+        draft.refuse("quantity-malformed", at, quoted(amount), "an amount such as 500m or 2Gi", hint)

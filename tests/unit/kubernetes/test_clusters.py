@@ -247,7 +247,7 @@ def test_a_namespace_is_changed_only_with_consent_because_the_data_stays() -> No
         there.starting = 1  # this user may only list claims in one namespace
         assert [one.code for one in refuse_second_cluster(api, known.spec, ())] == ["namespaces-unknown"]
         assert there.asked[-1] == f"GET {claims}"
-        there.put(f"{path}/data-cache-shard-1-0", {"spec": {}})
+        there.put(f"{path}/data-cache-shard-1-0", {"spec": {"resources": {"requests": {"storage": "1Gi"}}}})
         assert [refusal.code for refusal in refusals_of(platform, there)] == ["storage-class-missing"]
 
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import platform
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from importlib.util import find_spec
 from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
 from shardwright.adapters.dns import look_up
-from shardwright.app.project.ansible_files import playbook_commands, write_inventory
 from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
 from shardwright.platforms.hosts.bundle.lookup import ENGINE
@@ -18,6 +19,11 @@ from shardwright.spec.kubernetes_scaffold import write_kubernetes_environment
 from shardwright.spec.model import Mode, Platform
 from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
 from shardwright.spec.security import ask_for
+
+_INVENTORY = """\
+# The hosts of cluster.yml, as an inventory for Ansible. See: shardwright explain ansible
+plugin: shardwright.deploy.spec
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,3 +151,22 @@ def _with_key_from(home: Path, host: FoundHost) -> FoundHost:
     if not key or key.startswith(("/", "~", "{{")):
         return host
     return replace(host, ssh={**host.ssh, "key": os.path.relpath(key, home)})
+
+
+def write_inventory(home: Path) -> Path:
+    """Write the inventory into the directory of an environment, and return its path.
+
+    It writes no ansible.cfg, because one in the project would hide the user's own. The collection needs none: Ansible
+    finds it where pip has installed it.
+    """
+    inventory = home / "hosts.shardwright.yml"
+    inventory.write_text(_INVENTORY, "utf-8")
+    return inventory
+
+
+def playbook_commands(inventory: Path) -> tuple[str, ...]:
+    """Return the command that deploys with Ansible; none unless Ansible and the collection are installed beside us."""
+    if not all(find_spec(name) for name in ("ansible", "ansible_collections", "ansible_collections.shardwright")):
+        return ()
+    path = shlex.quote(os.path.relpath(inventory))
+    return (f"ansible-playbook -i {path} shardwright.deploy.site  # the same deploy, with Ansible",)

@@ -10,9 +10,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from shardwright.app.job import Job
+from shardwright.app.job import HostStep, Job
 from shardwright.app.reboot.resume import Task
-from shardwright.app.reboot.steps import CatchUp, HandOver, Patch, Reboot, RebootStep, RestartReplaced, Spread
 from shardwright.engines import Version
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
@@ -39,6 +38,47 @@ from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.replication.unsaved_copies import unsaved
 from shardwright.modes.run_context import RunContext
 from shardwright.waiting import Wait
+
+
+@dataclass(frozen=True, slots=True)
+class HandOver(HostStep):
+    """Move one primary off the host."""
+
+    failover: Failover
+
+
+@dataclass(frozen=True, slots=True)
+class Patch(HostStep):
+    """Run the user's command or operations."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reboot(HostStep):
+    """Reboot the host, and wait until it is back."""
+
+
+@dataclass(frozen=True, slots=True)
+class RestartReplaced(HostStep):
+    """On a host that needs no reboot, restart the processes whose program was replaced."""
+
+
+@dataclass(frozen=True, slots=True)
+class CatchUp(HostStep):
+    """Wait until the shards with a server on the host have copied all that their primaries had after its return."""
+
+
+@dataclass(frozen=True, slots=True)
+class Spread:
+    """After the last host, move one primary for the sake of balance."""
+
+    failover: Failover
+
+    def __str__(self) -> str:
+        return f"{self.failover}, to spread the primaries"
+
+
+RebootStep = HandOver | Patch | Reboot | RestartReplaced | CatchUp | Spread
+
 
 CATCH_UP_LIMIT = 600.0
 """Seconds for linked replicas to reach their primaries, and for the rewrite of an append-only file."""

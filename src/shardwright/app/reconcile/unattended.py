@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 
+from shardwright.app import recovery
 from shardwright.app.deploy import Deploy
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
 from shardwright.app.reconcile.empty_start import refuse_empty_start, volume_names
-from shardwright.app.reconcile.repairs import Repairs
 from shardwright.app.reconcile.schedule import PRIMARY, REPLICA, Member
 from shardwright.app.request import Request
 from shardwright.app.run import run_stages
 from shardwright.app.session import Session
-from shardwright.errors import PlanError
+from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.progress import Progress
 from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
@@ -23,9 +23,14 @@ from shardwright.model.run import Command
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
+from shardwright.platforms.kubernetes.control.unreached_data import silent_pods
 from shardwright.platforms.kubernetes.control.volumes import read_claims
 from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.spec.model import ClusterSpec
+
+REPAIR_EVERY = 10.0
+"""Seconds between two looks while the deploy waits for pods."""
 
 
 class Postponed(Exception):
@@ -128,3 +133,39 @@ def _give_way(api: Api, quiet_pods: Collection[str], session: Session) -> None:
     pods = read_pods(api, session.environment.spec.name).values()
     if {pod.uid for pod in pods if pod.running and not pod.leaving} != set(quiet_pods):
         raise Postponed
+
+
+@dataclass(slots=True)
+class Repairs:
+    """The repairs of one deploy. They need its lock, and no consent.
+
+    A deploy itself goes on only when all pods run. Unattended, a pod may stay down for days.
+    """
+
+    session: Session
+    _last_look: float = 0.0
+
+    def make(self) -> None:
+        """If a pod is down, let the servers that have come back empty join. A failure is only a warning."""
+        session, platform = self.session, self._platform
+        try:
+            pods = read_pods(platform.api, platform.spec.name)
+            down = silent_pods([seat.name for seat in declared_seats(platform.spec)], pods)
+            if down and any(pod.answers and not pod.ready for pod in pods.values()):
+                platform.look_at(pods)
+                recovery.promote_orphans(session)
+                with session.context() as context:
+                    session.environment.mode.rejoin(context)
+        except ShardwrightError as error:
+            session.warn(f"a repair beside a pod that is down has failed: {error.message} [{error.code}]")
+        self._last_look = platform.clock.now()
+
+    def make_if_due(self) -> None:
+        """Like `make`, at most once in `REPAIR_EVERY` seconds."""
+        if self._platform.clock.now() - self._last_look >= REPAIR_EVERY:
+            self.make()
+
+    @property
+    def _platform(self) -> KubernetesPlatform:
+        assert isinstance(self.session.platform, KubernetesPlatform)
+        return self.session.platform

@@ -16,18 +16,21 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster.commands import commands
-from shardwright.modes.cluster.control.copy_functions import copy_functions
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.replication.control.save_files import save_snapshots
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import Answer, Command, ReplyError, Transport, Unordered
+from shardwright.server.commands import LIST_FUNCTIONS, load_function
 from shardwright.server.error_replies import RefusalReason, reason_of
+from shardwright.server.function_libraries import read_libraries
 
 TIMEOUT = 10.0
 """Seconds that one node has for the steps of one phase."""
 _NEVER_REACHED = frozenset({"refused", "unresolved", "unauthorised", "loading", "protected"})
 """Reasons of silences that prove that the server carried out no command."""
+FUNCTIONS_TIMEOUT = 10.0
+"""Seconds that one node has to list its libraries, or to load them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,3 +189,22 @@ def _refusal(step: Step, message: str) -> Refusal:
     last look. A `Reset` sends two commands, and the first may have been carried out.
     """
     return Refusal(step, message, lost=isinstance(step, CloseSlot | NameOwner), perhaps_done=isinstance(step, Reset))
+
+
+def copy_functions(steps: Sequence[CopyFunctions], transport: Transport) -> dict[CopyFunctions, str]:
+    """Carry out all steps. Overwrites no library. Returns the steps that failed, in full or in part, and why."""
+    if not steps:
+        return {}
+    told = transport.ask({step.source: (LIST_FUNCTIONS,) for step in steps}, timeout=FUNCTIONS_TIMEOUT)
+    codes = {seat: {} if isinstance(a, Silence) else read_libraries(a[0]) for seat, a in told.items()}
+    lacking = {s: f"{s.source} does not tell them" for s in steps if not codes[s.source].keys() >= {*s.libraries}}
+    known = [step for step in steps if step not in lacking]
+    batches = {s.node: [load_function(codes[s.source][name]) for name in s.libraries] for s in known}
+    answers = transport.ask(batches, timeout=FUNCTIONS_TIMEOUT) if batches else {}
+    for step in known:
+        answer = answers[step.node]
+        if isinstance(answer, Silence):
+            lacking[step] = f"{answer.reason}: {answer.detail}"
+        elif error := next((reply for reply in answer if isinstance(reply, ReplyError)), None):
+            lacking[step] = error.message
+    return lacking

@@ -8,16 +8,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Restart, Until, steps_of
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
+from shardwright.modes.cluster.control.atomic_migration import await_running
 from shardwright.modes.cluster.control.broken_move import close_broken_move
 from shardwright.modes.cluster.control.carry_out import PhaseRunner
-from shardwright.modes.cluster.control.earlier_run import await_earlier_run
 from shardwright.modes.cluster.control.hidden_keys import refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.import_tasks import await_tasks
 from shardwright.modes.cluster.control.move_hazards import with_move_hazards
 from shardwright.modes.cluster.control.observe import read_state, refit
 from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
@@ -27,6 +29,7 @@ from shardwright.modes.cluster.observed_copies import moved_slots, observed_copi
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.fingerprint import basis
+from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
@@ -56,6 +59,8 @@ DISPUTE_LIMIT = 10.0
 TRIM_LIMIT = 3600.0
 """Seconds that a server may take to delete the keys of slots that have moved."""
 _STARTING = frozenset({"refused", "loading", "closed"})
+HANDSHAKE_LIMIT = 2.0
+"""Seconds to wait for handshakes. A server that runs answers sooner; one that does not run can't join."""
 
 
 @dataclass(slots=True)
@@ -269,3 +274,24 @@ def _answer_limit(state: ClusterState, context: RunContext) -> float:
     if only_dropping(state.silences.values()):
         return DROPPING_LIMIT
     return ABSENT_LIMIT if _absent(state, context) else START_LIMIT
+
+
+def await_earlier_run(topology: Topology, state: ClusterState, context: RunContext) -> bool:
+    """Wait until no node shakes hands or migrates slots. Returns whether any did; `state` is outdated then.
+
+    A plan that is made before they end does not see the node that joins, or the slots that move.
+    """
+    sources = [n.seat for n in state.nodes.values() if n.slots and supports(n.view, Capability.ATOMIC_SLOT_MIGRATION)]
+    migrated = bool(sources) and await_running(sources, context.transport, context.clock, context.progress)
+    if importing := [seat for seat, view in state.views.items() if view.migrating]:
+        await_tasks(importing, context)
+    if not _shakes_hands(state):
+        return migrated or bool(importing)
+    wait = Wait(context.clock, HANDSHAKE_LIMIT, 0.1)
+    wait.still_missing(lambda: _shakes_hands(read_state(topology, context.transport)))
+    return True
+
+
+def _shakes_hands(state: ClusterState) -> bool:
+    views = (*state.views.values(), *state.resting.values())
+    return any(peer.handshake for view in views for peer in view.peers)

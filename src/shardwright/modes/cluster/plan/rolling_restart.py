@@ -19,17 +19,20 @@ from dataclasses import dataclass
 
 from shardwright.model.plan import Failover, Hazard, Phase, Restart, Until
 from shardwright.model.seat import Seat
+from shardwright.model.wording import count
 from shardwright.modes.cluster.election_times import failover_limit
 from shardwright.modes.cluster.plan.slot_owners import Assignment
-from shardwright.modes.cluster.plan.write_pauses import write_pause_hazards
+from shardwright.modes.cluster.resync_of import resync_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Shard, Topology
-from shardwright.modes.replication.downtime import LEAVE_RUNNING, hazards_without_successor
+from shardwright.modes.replication.downtime import LEAVE_RUNNING, hazards_without_successor, write_pause_hazard
 from shardwright.modes.replication.hand_over import Candidate, successor
 from shardwright.modes.replication.roll import START_LIMIT, RollingShard, may_have_damaged_aof, restart_limit, roll
 from shardwright.modes.replication.sync_memory import require_sync_memory
 from shardwright.modes.replication.takeover import may_have_foreign_commands
 from shardwright.modes.settings.restart_needs import needs_rewrite, require_upgrade_path
+from shardwright.server.limits import replicas_to_write
+from shardwright.server.running_settings import table_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,3 +143,21 @@ def _require_memory(shards: Sequence[RollingShard], state: ClusterState, outdate
         view = state.nodes[shard.primary].view
         if view.keys and len(shard.members) > 1 and any(seat in outdated for seat in shard.members):
             require_sync_memory(shard.primary, view.memory_used, state.memory.get(shard.primary, 0))
+
+
+def write_pause_hazards(topology: Topology, state: ClusterState, restarted: Collection[Seat]) -> Iterator[Hazard]:
+    """One hazard for all shards that have only as many replicas as `min-replicas-to-write` needs."""
+    paused = {s.name: s for s in topology.shards if _wanted(topology, state, s.primary) == len(s.members) - 1 > 0}
+    restarts = [node for shard in paused.values() for node in shard.members if node in restarted]
+    if restarts:
+        names = [name for name, shard in paused.items() if {*shard.members} & {*restarts}]
+        who = f"{count(len(names), 'shard')} with as many replicas as min-replicas-to-write asks for: each"
+        yield write_pause_hazard(", ".join(names), who, [resync_of(node, state) for node in restarts])
+
+
+def _wanted(topology: Topology, state: ClusterState, node: Seat) -> int:
+    """The server's `min-replicas-to-write` at the time of the restart. Changed settings are applied before."""
+    view = state.nodes[node].view
+    known = table_of(view)
+    changed = {known.canonical(name): value for name, value in topology.settings} if known is not None else {}
+    return replicas_to_write({**view.settings, **changed})

@@ -12,10 +12,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from shardwright.errors import ApplyError
+from shardwright.model.endpoint import host_port
 from shardwright.model.plan import Configure, Failover, Phase, Restart, Step, Until
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.model.sentinel_steps import Detach, StopMonitoring
+from shardwright.model.sentinel_steps import Detach, Monitor, StopMonitoring
 from shardwright.model.wire import Command, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.phase_frame import timed_out
@@ -25,10 +26,10 @@ from shardwright.modes.replication.control.restart import restart, restart_error
 from shardwright.modes.replication.control.save_files import rewrite_aofs, save_snapshots
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.modes.replication.control.stopped_servers import DOWN_LIMIT
+from shardwright.modes.replication.nat import NAT_HINT
 from shardwright.modes.replication.resync_loop import loop_cause
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import commands
-from shardwright.modes.sentinel.control.check_nat import require_routes
 from shardwright.modes.sentinel.control.fail_over import send_failover
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.forget_lost import UNLINK_LIMIT, still_linked, strangers
@@ -42,6 +43,7 @@ from shardwright.server.error_replies import RefusalReason, reason_of
 from shardwright.waiting import Wait
 
 _MENDED_BY_START = (RefusalReason.IMMUTABLE, RefusalReason.TOO_FEW_FILES)
+SHOWN = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,3 +202,26 @@ def _refused(phase: Phase, refused: Mapping[Step, str]) -> ApplyError:
     lines = "\n".join(f"- {step}: {why}" for step, why in refused.items())
     text = f"'{phase.name}': {len(refused)} of {count(len(phase.steps), 'step')} were refused:\n{lines}"
     return ApplyError("step-refused", text, hint="fix what the server reports; then run the same command again")
+
+
+def require_routes(phase: Phase, state: State, context: RunContext) -> None:
+    """Try the connections that the Sentinels of a phase will need. Contacts no host unless a server is behind NAT.
+
+    A Sentinel knows every server by its announced address, even the one on its own host. Many routers don't send such
+    connections back inside.
+
+    Raises:
+        ApplyError: ``announce-unreachable``.
+    """
+    sentinels = [step.node for step in phase.steps if isinstance(step, Monitor)]
+    if context.prober is None or not sentinels:
+        return
+    servers = [seat for seat in state.staying if context.transport.endpoint(seat).behind_nat]
+    closed = context.prober.probe(sentinels, servers) if servers else ()
+    if not closed:
+        return
+    lines = [f"- {u.source} -> {u.target} ({host_port(u.address, u.port)}): {u.reason}" for u in closed[:SHOWN]]
+    if len(closed) > SHOWN:
+        lines.append(f"- and {len(closed) - SHOWN} more pairs")
+    text = "Sentinels can't reach servers at their announced addresses:\n" + "\n".join(lines)
+    raise ApplyError("announce-unreachable", text, hint=NAT_HINT)

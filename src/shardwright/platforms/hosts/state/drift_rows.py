@@ -26,7 +26,7 @@ from shardwright.platforms.hosts.changes.actions import (
     TryModules,
 )
 from shardwright.platforms.hosts.changes.plan import Change, changes
-from shardwright.platforms.hosts.firewall import drift as firewall
+from shardwright.platforms.hosts.firewall.changes import former
 from shardwright.platforms.hosts.state.data_directories import other_servers, stop_hint
 from shardwright.platforms.hosts.state.kernel_settings import is_unchangeable, meets
 from shardwright.platforms.hosts.state.model import HostState, PathState
@@ -44,7 +44,7 @@ def rows(blueprint: Blueprint, state: HostState) -> tuple[Drift, ...]:
         *_overridden(blueprint, state),
         *_shared(blueprint, state),
         *_missing_modules(blueprint, state),
-        *firewall.other_rows(blueprint, state),
+        *_firewall_rows(blueprint, state),
     )
 
 
@@ -88,7 +88,7 @@ def _of(change: Change, blueprint: Blueprint, state: HostState) -> Iterator[Drif
             found = f"{now_at.source} {now_at.fstype} {now_at.options}" if now_at else "not mounted"
             yield _drift("drift-mount", Truth.FILE, host, action.target, text, found)
         case FirewallChange():
-            yield firewall.change_row(action, host)
+            yield _firewall_change(action, host)
         case TryModules():
             return
         case CreateUser():
@@ -210,3 +210,18 @@ def _shared(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
 
 def _drift(code: str, truth: Truth, subject: str, name: str, wanted: str, found: str) -> Drift:
     return Drift(code, truth, subject, name, wanted, found, Fix.DEPLOY, _DEPLOY)
+
+
+def _firewall_change(change: FirewallChange, host: str) -> Drift:
+    """The row for a change that a deploy would make before the servers start."""
+    return Drift("drift-firewall", Truth.FIREWALL, host, change.name, change.wanted, change.found, Fix.DEPLOY, _DEPLOY)
+
+
+def _firewall_rows(blueprint: Blueprint, state: HostState) -> Iterator[Drift]:
+    """Rows for former members and ports, and for firewalls that did not answer."""
+    host = blueprint.host
+    if left := former(blueprint, state):
+        yield Drift("drift-firewall", Truth.FIREWALL, host, "former rules", "none", left, Fix.DEPLOY, _DEPLOY)
+    for failure in state.firewall.failures:
+        hint = "run that command there as root, and fix what it says"
+        yield Drift("firewall-unreadable", Truth.FIREWALL, host, "firewall", "an answer", failure, Fix.PERSON, hint)

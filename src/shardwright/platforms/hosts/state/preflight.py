@@ -8,10 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import ip_address
 
+from shardwright.engines import Version, check_setting, engine_of, table
+from shardwright.engines.rules import check_rule, engine_rules
 from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance, PackageSource
+from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
 from shardwright.platforms.hosts.blueprint.sidecars import program_refusals
+from shardwright.platforms.hosts.changes.host_resources import resources_of
 from shardwright.platforms.hosts.changes.plan import engine_fits, packages_for
 from shardwright.platforms.hosts.repository.changes import repository_refusals
 from shardwright.platforms.hosts.script_errors import subject, sudo_rule
@@ -23,7 +26,6 @@ from shardwright.platforms.hosts.state.data_directories import (
     shared_directories,
 )
 from shardwright.platforms.hosts.state.engine_program import engine_program_refusals
-from shardwright.platforms.hosts.state.engine_support import unsupported
 from shardwright.platforms.hosts.state.host_questions import OPENSSL
 from shardwright.platforms.hosts.state.host_warnings import file_limit_warning
 from shardwright.platforms.hosts.state.marks import marked_host
@@ -332,3 +334,26 @@ def _services(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shar
             hint=f"to keep it, adopt it, and take it over as root; if nobody needs it: "
             f"systemctl disable --now {unit}; then run again",
         )
+
+
+def unsupported(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
+    """An error for each setting and rule that the host's engine would reject; none if we don't know its version.
+
+    `cluster.yml` is checked against a range of versions, and passes if any of them has a setting. A server does not
+    start with one that it lacks, and a running server would fail only at its next start.
+    """
+    product, source = blueprint.engine.product, blueprint.engine.source
+    coming = source.version if isinstance(source, BundleSource) else resources_of(blueprint, state).version
+    if not coming:
+        return
+    version = Version.parse(coming)
+    if not table(product, version).known:
+        return
+    lacks = f"{who}: {product} {version} does not accept"
+    for name, value in spec.settings:
+        for problem in check_setting(engine_of(product), version, name, value):
+            yield PlanError("engine-lacks-setting", f"{lacks} the setting {name} {value}", hint=problem.hint)
+    for user in spec.security.users:
+        for rule in engine_rules(product, user.rules, with_modules=bool(spec.modules)):
+            for problem in check_rule(product, version, rule):
+                yield PlanError("engine-lacks-command", f"{lacks} the rule {rule} of {user.name}", hint=problem.hint)

@@ -1,4 +1,4 @@
-"""`refuse_other_encryption`: rejects changes of TLS that would cut running pods off from each other."""
+"""Rejects changes of TLS and ports that would cut running pods off from each other."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from shardwright.model.certificates import Certificates
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.api import Api
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.server.config_lines import values_of
 from shardwright.server.start_lines import start_lines
 
 STOP_FIRST = (
@@ -50,3 +51,17 @@ def refuse_other_ca(api: Api, cluster: str, certificates: Certificates) -> None:
         text = f"the pods trust a CA other than {certificates.ca_file}: they and their clients would refuse each other"
         hint = f"copy the directory tls from the machine that first deployed the cluster; or {STOP_FIRST}"
         raise PlanError("tls-other-ca", text, hint=hint)
+
+
+def refuse_port_change(before: str, wanted: str) -> None:
+    """Compare two configurations of the servers. `before` is empty if there are no servers.
+
+    Raises:
+        PlanError: ``pod-port-changed``.
+    """
+    old, new = values_of(before), values_of(wanted)
+    for name in ("port", "tls-port", "cluster-port"):
+        if before and old.get(name) != new.get(name):
+            text = f"the pods have {name} {old.get(name, 'unset')}, and cluster.yml wants {new.get(name, 'it unset')}"
+            hint = "put port and bus_offset back; to offer clients another port, add a Service of your own"
+            raise PlanError("pod-port-changed", f"{text}: all servers would become unreachable at once", hint=hint)

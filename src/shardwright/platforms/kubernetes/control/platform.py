@@ -28,7 +28,11 @@ from shardwright.platforms.kubernetes.control.apply_manifests import ObjectChang
 from shardwright.platforms.kubernetes.control.client_service import ClientService, Ping, ping_from_here, ping_from_pod
 from shardwright.platforms.kubernetes.control.coming_restarts import OLD_TEMPLATE, coming_restarts
 from shardwright.platforms.kubernetes.control.disk_pods import end_disk_pods
-from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca, refuse_other_encryption
+from shardwright.platforms.kubernetes.control.encryption import (
+    refuse_other_ca,
+    refuse_other_encryption,
+    refuse_port_change,
+)
 from shardwright.platforms.kubernetes.control.key_record import read_key_record, record_name, write_key_record
 from shardwright.platforms.kubernetes.control.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.lease import LeaseLock
@@ -92,7 +96,6 @@ from shardwright.platforms.kubernetes.nodes import unchecked_nodes
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pod_requests import request_findings
 from shardwright.platforms.kubernetes.pods import PodState, server_container
-from shardwright.platforms.kubernetes.port_change import refuse_port_change
 from shardwright.platforms.kubernetes.standalone import (
     NEEDS_SENTINEL,
     pods_without_sentinel,
