@@ -33,7 +33,7 @@ from shardwright.model.slots import SLOT_COUNT
 from shardwright.model.wire import Silence
 from shardwright.modes.cluster import parsing
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.state import ClusterState

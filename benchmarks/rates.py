@@ -32,7 +32,7 @@ from shardwright.engines.product import Capability
 from shardwright.engines.version import Version
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.run_context import RunContext
 

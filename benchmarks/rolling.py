@@ -36,8 +36,8 @@ from shardwright.adapters.resp import RespTransport
 from shardwright.model.seat import Seat
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.wait import not_whole
+from shardwright.modes.cluster.control.observation.observe import read_state
+from shardwright.modes.cluster.control.phases.wait import not_whole
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.run_context import RunContext
 

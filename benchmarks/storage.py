@@ -20,7 +20,7 @@ from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.network import network_of
 from tests.kit.servers import bundled_binary
 
-from shardwright.spec.mounts import NFS_OPTIONS
+from shardwright.spec.model.mounts import NFS_OPTIONS
 
 from .common import BenchmarkError, Spread, load, run, save, table, write_section
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import yaml
 from scripts.verb_files.meanings import meaning_of
 
-from shardwright.app.options import OPTIONS
+from shardwright.app.options.table import OPTIONS
 from shardwright.app.verbs import VERBS
 from shardwright.frontends.ansible.runs import option_names, role_of
 from shardwright.model.run import Command

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from shardwright.app.options import OPTIONS, default_of
+from shardwright.app.options.table import OPTIONS, default_of
 from shardwright.app.verbs import Verb
 
 

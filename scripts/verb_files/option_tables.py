@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import click
 from scripts.verb_files.meanings import as_cell, meaning_of
 
-from shardwright.app.options import OPTIONS
+from shardwright.app.options.table import OPTIONS
 from shardwright.app.verbs import VERBS, Verb
 from shardwright.frontends.ansible.runs import variable_of
 from shardwright.frontends.cli import main

@@ -12,7 +12,7 @@ PREVIEWS = {
     "app/run.py": "chooses the stages",
     "app/open_session.py": "neither locks nor records a preview",
     "app/executor.py": "shows a plan, or carries it out",
-    "app/deploy.py": "only names the promotions after lost hosts",
+    "app/deploy/stages.py": "only names the promotions after lost hosts",
     "app/kubernetes/site.py": "makes up the addresses of Services that don't exist yet",
     "app/backup/chosen_set.py": "repeats the user's command in a hint",
     "frontends/cli/requests.py": "shows no progress",

@@ -29,20 +29,15 @@ DOORS = {
     "gevent": ["shardwright/frontends/pyinfra/"],
     "paramiko": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh.py", "shardwright/adapters/ssh_login.py"],
     "redis": ["shardwright/adapters/resp.py"],
-    "kubernetes": ["shardwright/platforms/kubernetes/control/kubeconfig_loader.py"],
-    "websocket": ["shardwright/platforms/kubernetes/control/port_forward.py"],
+    "kubernetes": ["shardwright/platforms/kubernetes/control/client/kubeconfig_loader.py"],
+    "websocket": ["shardwright/platforms/kubernetes/control/client/port_forward.py"],
     "cryptography": ["shardwright/server/certificates.py"],
     "valkey": [],
     "jinja2": ["shardwright/rendering/jinja_renderer.py"],
-    "ruamel": ["shardwright/spec/yaml_lines.py"],
+    "ruamel": ["shardwright/spec/text/yaml_lines.py"],
     "yaml": [],
-    "pydantic": [
-        *("shardwright/spec/draft.py", "shardwright/spec/schema.py", "shardwright/spec/policy_schema.py"),
-        *("shardwright/spec/section.py", "shardwright/spec/security_schema.py", "shardwright/spec/storage_schema.py"),
-        *("shardwright/spec/expose_schema.py", "shardwright/spec/firewall_schema.py"),
-        *("shardwright/spec/modules_schema.py", "shardwright/spec/repository_schema.py"),
-    ],
-    "pydantic_core": ["shardwright/spec/names.py", "shardwright/spec/security_schema.py"],
+    "pydantic": ["shardwright/spec/checks/draft.py", "shardwright/spec/schema/"],
+    "pydantic_core": ["shardwright/spec/values/names.py", "shardwright/spec/schema/security.py"],
     "rich": ["shardwright/report/terminal.py", "shardwright/report/terminal_tables.py"],
     "click": ["shardwright/frontends/cli/"],
     "packaging": ["shardwright/app/project/installed_files.py"],
@@ -58,7 +53,7 @@ EFFECTS |= {"tempfile", "threading", "time", "urllib"}
 WRITERS = ("shardwright/report/ledger.py", "shardwright/report/files.py", "shardwright/report/terminal.py")
 WRITERS += ("shardwright/report/closed_pipe.py", "shardwright/platforms/hosts/bundle/")
 # They read the files and run the password commands that a spec names, and ask git whether a password is tracked.
-READERS = ("shardwright/spec/security.py", "shardwright/spec/password_command.py")
+READERS = ("shardwright/spec/checks/security.py", "shardwright/spec/local_files/password_command.py")
 # The clock itself, and the process that holds a play's lock. Neither runs in virtual time.
 SLEEPERS = {
     "shardwright/adapters/clock.py",

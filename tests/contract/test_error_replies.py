@@ -9,7 +9,7 @@ from tests.contract.conftest import KINDS, MakeBench
 from tests.kit.bench import Bench, RealBench
 
 from shardwright.model.wire import ReplyError, Silence
-from shardwright.modes.cluster.control.observe import observe
+from shardwright.modes.cluster.control.observation.observe import observe
 from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.server.error_replies import RefusalReason, reason_of
 

@@ -28,10 +28,10 @@ from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.seats import HostAddresses
-from shardwright.platforms.kubernetes.control import lease
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.lease import LeaseLock
-from shardwright.platforms.kubernetes.control.look_pods import Places
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.pods.look_pods import Places
+from shardwright.platforms.kubernetes.control.records import lease
+from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
 from shardwright.ports import Addresses, Clock, Lock, Shell
 from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product
 

@@ -12,7 +12,7 @@ import pytest
 from tests.docs.pages import ROOT
 
 from shardwright.app.reconcile.endpoints import Vitals
-from shardwright.platforms.kubernetes.control.reconciler_status import ReconcilePhase
+from shardwright.platforms.kubernetes.control.records.reconciler_status import ReconcilePhase
 
 RULES = ROOT / "docs/prometheus/alerts.yml"
 SHARDS = {"cache": ("shard-1", "shard-2", "shard-3"), "other": ("shard-1", "shard-2", "shard-3"), "ha": ("main",)}

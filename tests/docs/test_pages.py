@@ -11,7 +11,7 @@ from tests.docs.pages import ROOT, anchors, first_cells, pages, section, without
 from shardwright.app.project.documentation import page as explained_page
 from shardwright.errors import ApplyError, ObservationError, PlanError, SpecError
 from shardwright.spec import load as spec_file
-from shardwright.spec import schema
+from shardwright.spec.schema import document as schema
 
 DOCS = ROOT / "docs"
 CI = ["github-actions.yml", "gitlab-ci.yml"]

@@ -21,7 +21,7 @@ from shardwright.app.adopt.adopted_spec import with_seats
 from shardwright.app.adopt.cluster import first_plan
 from shardwright.app.environment import topology_of
 from shardwright.frontends.cli import main
-from shardwright.modes.cluster.control.discover import discover
+from shardwright.modes.cluster.control.observation.discover import discover
 from shardwright.modes.cluster.control.run import verify_only
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.spec.load import load

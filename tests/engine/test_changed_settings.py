@@ -19,7 +19,7 @@ from tests.kit.waiting import wait_for
 from shardwright.errors import ApplyError, PlanError
 from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.refused_steps import UNTOUCHED
+from shardwright.modes.cluster.control.phases.refused_steps import UNTOUCHED
 
 pytestmark = pytest.mark.engine
 

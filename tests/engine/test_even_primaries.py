@@ -15,7 +15,7 @@ from tests.kit.slot_moves import assert_nothing_lost
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.topology import Topology
 

@@ -32,7 +32,7 @@ from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError
 from shardwright.model.progress import no_progress
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.run import preview_plan
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.replication.control.large_keys import keys_of_at_least
@@ -112,7 +112,7 @@ def test_a_far_move_needs_few_round_trips_and_its_estimate_counts_them(tmp_path,
 def test_a_frozen_target_does_not_block_the_source_for_each_batch_under_way(tmp_path, binary, monkeypatch):
     """The limits are a fifth of the real ones. The target later takes the keys that had timed out."""
     move_by_key(monkeypatch)
-    monkeypatch.setattr("shardwright.modes.cluster.control.migrate.MIGRATE_MS", 1_000)
+    monkeypatch.setattr("shardwright.modes.cluster.control.migration.key_by_key.MIGRATE_MS", 1_000)
     monkeypatch.setattr("shardwright.ports.WithBreaks.STALL", 0.6)
     with far_move(tmp_path, binary, 0.004) as move, ThreadPoolExecutor(1) as pool:
         timeouts = []

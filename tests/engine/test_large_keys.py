@@ -41,7 +41,7 @@ def test_a_short_node_timeout_lowers_the_limit_unless_slots_move_atomically(bina
 @releases("redis-7.0")
 def test_a_move_asks_before_it_opens_the_slot_of_a_huge_hash(binary, tmp_path, monkeypatch):
     """The limit is a tenth of the real one, and so is the hash. By its bytes alone, it would move in time."""
-    monkeypatch.setattr("shardwright.modes.cluster.control.large_keys.MIGRATE_MS", 500)
+    monkeypatch.setattr("shardwright.modes.cluster.control.migration.large_keys.MIGRATE_MS", 500)
     with formed(tmp_path, 6, binary=binary) as made:
         source = made[made.ports.index(ends(made)[0])]
         slots = slots_by_port(made)

@@ -21,7 +21,7 @@ from shardwright.modes.cluster.survey import survey_shards
 from shardwright.modes.replication.control.survey import look_at_copies
 from shardwright.modes.replication.lost_copies import judge_loss
 from shardwright.modes.replication.recovery import STALE, recover
-from shardwright.platforms.kubernetes.control.look_pods import Places
+from shardwright.platforms.kubernetes.control.pods.look_pods import Places
 
 pytestmark = pytest.mark.engine
 NOTE = (ROOT / "templates/kubernetes/link-note.sh.j2").read_text()

@@ -19,7 +19,7 @@ from tests.kit.transports import Watching
 from tests.kit.waiting import wait_for
 
 from shardwright.model.seat import Seat
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.topology import Topology
 
 pytestmark = pytest.mark.engine

@@ -32,8 +32,8 @@ from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError
 from shardwright.model.slots import slot_of
-from shardwright.modes.cluster.control import migrate, pause_replicas
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.migration import key_by_key, pause_replicas
 
 pytestmark = pytest.mark.engine
 
@@ -327,8 +327,8 @@ def test_a_key_that_can_not_be_moved_in_time_is_named_and_its_slot_repaired_by_t
                 process.send_signal(signal.SIGCONT)
 
         made.topology = shifted(made)
-        monkeypatch.setattr(migrate, "retry_timeout", lambda _reply: 1_000)
-        monkeypatch.setattr(migrate, "MIGRATE_MS", 1_000)
+        monkeypatch.setattr(key_by_key, "retry_timeout", lambda _reply: 1_000)
+        monkeypatch.setattr(key_by_key, "MIGRATE_MS", 1_000)
         with pytest.raises(ApplyError) as raised:
             made.converge(transport=Watching(made, before=freeze, after=thaw))
         assert raised.value.code == "step-refused"

@@ -21,7 +21,7 @@ from tests.kit.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
 from shardwright.model.process import Home
-from shardwright.spec.sidecars import HAPROXY
+from shardwright.spec.model.sidecars import HAPROXY
 
 pytestmark = [pytest.mark.engine, pytest.mark.skipif(not Path(HAPROXY).exists(), reason="no haproxy here")]
 

@@ -19,7 +19,7 @@ from tests.kit.waiting import wait_for
 
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.owner import owner_of
-from shardwright.app.deploy import Deploy
+from shardwright.app.deploy.stages import Deploy
 from shardwright.app.environment import load
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
@@ -30,7 +30,7 @@ from shardwright.backups.control.restore_keys import HiddenKeyWriter
 from shardwright.errors import ShardwrightError
 from shardwright.model.plan import Phase
 from shardwright.model.run import Command
-from shardwright.modes.cluster.control.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 
 pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("short_ban")]
 KEYS = {f"k{n}": f"v{n}" for n in range(100)}

@@ -14,7 +14,7 @@ from tests.kit.waiting import wait_for
 from tests.kit.writer import Told, writing
 
 from shardwright.app.adopt.cluster import PasswordSource, adopt_environment, adoption_text
-from shardwright.app.plan_file import read_plan, write_plan
+from shardwright.app.deploy.plan_file import read_plan, write_plan
 from shardwright.errors import PlanError, ServersSilent
 
 pytestmark = pytest.mark.engine

@@ -32,8 +32,8 @@ from tests.kit.writer import writing
 
 from shardwright.errors import ApplyError, ServersSilent
 from shardwright.model.slots import slot_of
-from shardwright.modes.cluster.control import imported_copies, slot_imports
 from shardwright.modes.cluster.control.converge import converge
+from shardwright.modes.cluster.control.migration import redis_atomic, redis_atomic_replicas
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.spec.model import Security
 
@@ -207,8 +207,8 @@ def test_an_end_that_dies_during_an_import_takes_no_key_along(tmp_path, binary, 
 @long_redis
 def test_a_target_that_dies_ahead_of_its_replica_loses_one_window_and_no_more(tmp_path, binary, monkeypatch):
     """Redis does not wait for the replica, and the source has deleted the keys."""
-    monkeypatch.setattr(slot_imports, "SMALLEST", 1)
-    monkeypatch.setattr(imported_copies, "LONGEST", 2.0)
+    monkeypatch.setattr(redis_atomic, "SMALLEST", 1)
+    monkeypatch.setattr(redis_atomic_replicas, "LONGEST", 2.0)
     with formed(tmp_path, 6, binary=binary, timeout=SHORT) as made:
         pairs, (_, port) = fill_leaving(made, 1500), ends(made)
         target, heir = made[made.ports.index(port)], made[index_of_replica(made, port)]
@@ -235,7 +235,7 @@ def test_a_target_that_dies_ahead_of_its_replica_loses_one_window_and_no_more(tm
 
 @long_redis
 def test_no_window_follows_while_the_replica_of_the_target_stands_still(tmp_path, binary, monkeypatch):
-    monkeypatch.setattr(imported_copies, "TIMEOUT", 5.0)
+    monkeypatch.setattr(redis_atomic_replicas, "TIMEOUT", 5.0)
     with formed(tmp_path, 6, binary=binary) as made:
         pairs, (_, port) = fill_leaving(made, 500), ends(made)
         target, replica = made[made.ports.index(port)], made.servers[index_of_replica(made, port)].process
@@ -275,7 +275,7 @@ def test_keys_move_one_by_one_if_restore_is_renamed(tmp_path, binary, monkeypatc
 def test_a_run_ends_if_the_target_has_dropped_keys_for_an_unforeseen_reason(tmp_path, binary, monkeypatch):
     configuration = Server._configuration
     monkeypatch.setattr(Server, "_configuration", lambda self: configuration(self) + 'rename-command RESTORE ""\n')
-    monkeypatch.setattr(slot_imports, "DESCRIBE_IMPORT_COMMANDS", ("COMMAND", "INFO", "GET"))
+    monkeypatch.setattr(redis_atomic, "DESCRIBE_IMPORT_COMMANDS", ("COMMAND", "INFO", "GET"))
     with formed(tmp_path, 6, binary=binary) as made:
         source = made[made.ports.index(ends(made)[0])]
         source.hset(f"{{{leaving_tag(made)}}}", "field", "value")

@@ -10,8 +10,8 @@ from tests.kit.slow_shards import ANSWERS_WHILE_LOADING, add_ballast, begin_full
 from tests.kit.waiting import wait_for
 
 from shardwright.model.plan import Phase, Until
-from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.wait import PhaseWait
+from shardwright.modes.cluster.control.observation.observe import read_state
+from shardwright.modes.cluster.control.phases.wait import PhaseWait
 from shardwright.modes.replication.control import last_writes
 
 pytestmark = pytest.mark.engine

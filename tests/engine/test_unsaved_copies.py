@@ -16,7 +16,7 @@ from tests.kit.slow_shards import is_rewriting, slow_down, slow_settings, unsave
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.replication.control.await_saved import STALL_LIMIT, await_saved
 

@@ -11,8 +11,8 @@ import yaml
 from tests.kit.environments import ROOT
 
 from shardwright.engines.known_modules import IN_IMAGES, KNOWN
-from shardwright.spec.json_schema import json_schema
-from shardwright.spec.kubernetes import MEANINGLESS
+from shardwright.spec.checks.kubernetes import MEANINGLESS
+from shardwright.spec.schema.json_schema import json_schema
 
 UPDATE = "SHARDWRIGHT_UPDATE_GOLDEN=1 scripts/test tests/golden"
 TEXT, SWITCH, MAP = {"type": "string"}, {"type": "boolean"}, {"type": "object"}

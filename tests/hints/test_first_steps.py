@@ -15,8 +15,8 @@ import pytest
 from click.testing import CliRunner
 from tests.kit import ports
 
-from shardwright.app.parse_request import parse_request
-from shardwright.app.run_options import CONSENTS, read_consents
+from shardwright.app.options.parse_request import parse_request
+from shardwright.app.options.run_options import CONSENTS, read_consents
 from shardwright.frontends.cli import main
 from shardwright.model.consent import missing_consent
 from shardwright.model.option_words import for_command_line

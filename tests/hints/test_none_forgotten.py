@@ -12,7 +12,7 @@ import re
 
 from tests.unit.report.printed_texts import ROOT, hints
 
-from shardwright.app.run_options import CONSENTS
+from shardwright.app.options.run_options import CONSENTS
 from shardwright.frontends.cli import main
 from shardwright.report.codes import catalogue
 

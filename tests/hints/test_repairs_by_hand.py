@@ -19,7 +19,7 @@ from tests.kit.waiting import wait_for
 from shardwright.errors import ApplyError
 from shardwright.model.option_words import for_environment
 from shardwright.modes.cluster.control.maintenance import ClusterMaintenance
-from shardwright.modes.cluster.control.status import look_logged_in
+from shardwright.modes.cluster.control.observation.status import look_logged_in
 
 pytestmark = pytest.mark.engine
 VERIFY, STATUS = "shardwright verify .", "shardwright status ."

@@ -33,7 +33,7 @@ from tests.kit.environments import SHARDWRIGHT
 from tests.kit.ports import block
 from tests.kit.privileges import MOUNT, may
 
-from shardwright.app.engine_image import build_image
+from shardwright.app.kubernetes.engine_image import build_image
 from shardwright.errors import ApplyError, SpecError
 from shardwright.platforms.hosts.bundle.apt import own_mirrors
 from shardwright.platforms.hosts.bundle.archive import describe, verify_bundle, write_bundle

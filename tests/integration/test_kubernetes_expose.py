@@ -27,7 +27,7 @@ from tests.kit.reconciling import reconciler_of
 from tests.kit.sentinel_pods import MODE, SIDECARS, import_programs, import_redis_7
 from tests.kit.waiting import wait_for
 
-from shardwright.spec.sidecars import EXPORTER, HAPROXY
+from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 LOGIN = {"password": CANARY, "socket_timeout": 5, "socket_connect_timeout": 2, "decode_responses": True}

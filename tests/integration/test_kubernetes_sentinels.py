@@ -24,7 +24,7 @@ from tests.kit.pods import Pods, import_engine, pods_of
 from tests.kit.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, import_redis_7, no_write_lost
 from tests.kit.waiting import wait_for
 
-from shardwright.spec.sidecars import EXPORTER, HAPROXY
+from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 WORDS = {name: f"can4ry of '{name}' and $long enough" for name in ("metrics", "next")}

@@ -20,9 +20,9 @@ from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.secret import Secret
 from shardwright.modes.replication.control.distance import with_breaks
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.kubeconfig import login
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800)]
 

@@ -21,8 +21,8 @@ from shardwright.platforms.hosts.bootstrap import boot_line
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
-from shardwright.spec.jump_host import through
 from shardwright.spec.model import ClusterSpec, EngineChoice, HostSpec, Product, Ssh
+from shardwright.spec.values.jump_host import through
 
 pytestmark = pytest.mark.lab
 

@@ -36,7 +36,7 @@ from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.storage.verdict import judge
 from shardwright.spec.model import ServiceManager
-from shardwright.spec.mounts import StorageUse
+from shardwright.spec.model.mounts import StorageUse
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 

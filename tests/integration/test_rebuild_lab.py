@@ -24,7 +24,7 @@ from tests.kit.lab.guest import Guest, NfsServer, own_kernel
 from tests.kit.lab_cluster import Deployed
 from tests.kit.waiting import wait_for
 
-from shardwright.spec.mounts import NFS_OPTIONS
+from shardwright.spec.model.mounts import NFS_OPTIONS
 
 __all__ = ["nfs"]
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(2400)]

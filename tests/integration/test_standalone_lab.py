@@ -12,7 +12,7 @@ from tests.kit.lab import Lab, LabHost
 from tests.kit.waiting import wait_for
 from tests.kit.writer import SINGLE, writing
 
-from shardwright.app.members import members_script, parse_members
+from shardwright.app.health.members import members_script, parse_members
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1500)]
 

@@ -21,7 +21,7 @@ from tests.kit.metrics import EXPORTER, scrape
 from tests.kit.waiting import wait_for
 from tests.kit.writer import SINGLE, writing
 
-from shardwright.app.members import members_script, parse_members
+from shardwright.app.health.members import members_script, parse_members
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 

@@ -31,7 +31,7 @@ from tests.kit.ways_back import PASSWORDS, Fields, document
 
 from shardwright.frontends.cli import main
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.spec.sidecars import EXPORTER, HAPROXY
+from shardwright.spec.model.sidecars import EXPORTER, HAPROXY
 
 KEYS = {f"key:{n}": str(n) for n in range(200)}
 DEPLOY = "shardwright deploy ."

@@ -29,7 +29,7 @@ from shardwright.modes.cluster.control.run import RunResult, form_and_verify, ve
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.certificate_renewal import CertificateRenewal
 from shardwright.modes.security.control.tls_change import TlsChange
-from shardwright.spec.tls_model import Tls
+from shardwright.spec.model.tls import Tls
 
 OFFSET = 20_000
 PLAIN, BOTH, TLS = (True, False), (True, True), (False, True)

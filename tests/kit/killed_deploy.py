@@ -20,7 +20,7 @@ from tests.kit.transports import reads
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.frontends.cli import main
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.client.api import Api
 
 MOMENTS = ("before", "after")
 

@@ -24,8 +24,8 @@ from tests.kit.lab.common import LabError, apt_get, cache_dir, install_missing, 
 from tests.kit.modules import build_module
 from tests.kit.releases import release_or_skip
 
-from shardwright.app.engine_image import build_image
-from shardwright.platforms.kubernetes.control.image_libraries import needed
+from shardwright.app.kubernetes.engine_image import build_image
+from shardwright.platforms.kubernetes.control.images.image_libraries import needed
 from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
 DEBIAN_PACKAGES = ("coreutils", "sed", "grep", "mawk", "dash", "bash", "findutils", "hostname")

@@ -19,7 +19,7 @@ from tests.kit.environments import CANARY, NEXT, ROOT, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesLab, worker
 from tests.kit.waiting import wait_for
 
-from shardwright.app.engine_image import build_image
+from shardwright.app.kubernetes.engine_image import build_image
 
 SPEC = """\
 name: cache

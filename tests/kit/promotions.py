@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 
-from shardwright.modes.cluster.control.recovery import promote
-from shardwright.modes.cluster.control.survey import survey
+from shardwright.modes.cluster.control.observation.survey import survey
+from shardwright.modes.cluster.control.outages.promotion import promote
 from shardwright.modes.replication.recovery import recover
 from shardwright.modes.run_context import RunContext
 

@@ -24,7 +24,7 @@ from tests.kit.kubernetes import KubernetesLab
 from tests.kit.pods import Pods
 from tests.kit.waiting import wait_for
 
-from shardwright.platforms.kubernetes.control.image_libraries import needed, surroundings
+from shardwright.platforms.kubernetes.control.images.image_libraries import needed, surroundings
 from shardwright.platforms.kubernetes.oci_archive import Entry, image
 
 SIDECARS = "docker.io/local/sidecars:1"

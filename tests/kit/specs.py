@@ -26,9 +26,9 @@ from shardwright.spec.model import (
     Ssh,
     UserSpec,
 )
-from shardwright.spec.mounts import MountSpec
-from shardwright.spec.sidecars import EXPORTER, Listen, Sidecar
-from shardwright.spec.tls_model import AuthClients, Tls
+from shardwright.spec.model.mounts import MountSpec
+from shardwright.spec.model.sidecars import EXPORTER, Listen, Sidecar
+from shardwright.spec.model.tls import AuthClients, Tls
 
 NASTY = 'it\'s 100% "safe" #1 $HOME \\n `id` {{ pw }} {% x %} ünïcödé'
 BUNDLE = BundleFacts("/archives/valkey-9.1.2.tar.gz", "5e" * 32, "valkey", "9.1.2", "exit 0", "c0" * 32)

@@ -23,9 +23,9 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SLOT_COUNT, slot_of
 from shardwright.model.wire import ReplyError
-from shardwright.modes.cluster.control.apply import PhaseSender
-from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
-from shardwright.modes.cluster.control.refused_steps import may_retry
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state, read_state
+from shardwright.modes.cluster.control.phases.apply import PhaseSender
+from shardwright.modes.cluster.control.phases.refused_steps import may_retry
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext

@@ -34,8 +34,8 @@ from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.control.rebooter import Rebooter
 from shardwright.platforms.hosts.state.host_questions import look_script
 from shardwright.platforms.hosts.state.parse import parse
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.reconciler_status import read_status
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records.reconciler_status import read_status
 
 SPACE = "/api/v1/namespaces/redis"
 OUTSIDE_SHARD_2 = {key: value for key, value in KEYS.items() if not 5462 <= key_slot(key.encode()) <= 10922}

@@ -9,7 +9,7 @@ from tests.kit.simulations import deploy, servers_for
 from tests.kit.strategies import topology
 
 from shardwright.errors import ObservationError
-from shardwright.modes.cluster.control.outlast_ban import forgotten_by
+from shardwright.modes.cluster.control.phases.outlast_ban import forgotten_by
 from shardwright.modes.replication.held_servers import COPY_DELAY, FOR_EVER
 
 

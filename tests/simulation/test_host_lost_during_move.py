@@ -22,7 +22,7 @@ from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_fitted_state
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 

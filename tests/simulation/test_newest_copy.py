@@ -13,7 +13,8 @@ import pytest
 from tests.kit.bad_days import BadDay, Killed, days
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app import deploy, recovery
+from shardwright.app.data_safety import recovery
+from shardwright.app.deploy import stages
 from shardwright.app.power import start
 from shardwright.app.request import Request
 from shardwright.errors import ShardwrightError
@@ -114,7 +115,7 @@ def session_of(day: BadDay, command: Command, **options):
 
 
 def deploy_without_files(session) -> None:
-    run = deploy.Deploy(session)
+    run = stages.Deploy(session)
     run.inspect()
     run.prepare()
     run.converge()
@@ -125,7 +126,7 @@ def look_and_start(session) -> None:
     start.start(session)
 
 
-STAGES = {Command.DEPLOY: deploy_without_files, Command.APPLY: deploy.apply, Command.START: look_and_start}
+STAGES = {Command.DEPLOY: deploy_without_files, Command.APPLY: stages.apply, Command.START: look_and_start}
 
 
 @pytest.fixture(autouse=True)
@@ -134,7 +135,7 @@ def without_connections():
     no_backups = SimpleNamespace(**dict.fromkeys(("for_stale", "for_lost", "for_all_damaged"), lambda *_: ""))
     with (
         patch.multiple(start, **unused),
-        patch.multiple(deploy, importing_when_idle=nullcontext, prove=unused["prove"], save_moved_data=unused["prove"]),
+        patch.multiple(stages, importing_when_idle=nullcontext, prove=unused["prove"], save_moved_data=unused["prove"]),
         patch.object(recovery, "hints_of", lambda _: no_backups),
     ):
         yield

@@ -19,7 +19,7 @@ from tests.simulation.test_running_cluster import quick, running
 from shardwright.errors import PlanError
 from shardwright.model.plan import Promote
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.recovery import promote
+from shardwright.modes.cluster.control.outages.promotion import promote
 from shardwright.modes.run_context import RunContext
 
 KEYS = {f"k{n}": "v" for n in range(60)}

@@ -14,7 +14,7 @@ from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_reinstalled_primaries import KEYS, meet_fate
 from tests.simulation.test_running_cluster import quick, running
 
-from shardwright.app.recovery import promote_orphans
+from shardwright.app.data_safety.recovery import promote_orphans
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import Mode

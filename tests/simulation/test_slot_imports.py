@@ -20,10 +20,10 @@ from shardwright.model.server_modules import ModuleState
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import SlotSet, slot_of
 from shardwright.model.wire import ReplyError
-from shardwright.modes.cluster.control import slot_imports
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.hidden_keys import hidden_keys
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.migration import redis_atomic
+from shardwright.modes.cluster.control.observation.hidden_keys import hidden_keys
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.merge_views import with_views
 from shardwright.modes.cluster.plan import plan, still_settling
 from shardwright.modes.cluster.settled_shards import settled_shards
@@ -40,8 +40,8 @@ IMPORT = ("CLUSTER", "MIGRATION", "IMPORT")
 @pytest.fixture
 def cluster(monkeypatch):
     """Three shards of Redis 8.8. The keys that `SHIFTED` moves make about four windows."""
-    monkeypatch.setattr(slot_imports, "SMALLEST", len(KEYS) * 1024 // 4)
-    monkeypatch.setattr("shardwright.modes.cluster.control.slot_windows.MEAN", 1024)
+    monkeypatch.setattr(redis_atomic, "SMALLEST", len(KEYS) * 1024 // 4)
+    monkeypatch.setattr("shardwright.modes.cluster.control.migration.slot_windows.MEAN", 1024)
     made = FakeCluster.of(EVEN, version="8.8.0", settings={"appendonly": "yes", "cluster-node-timeout": "2000"})
     deploy(EVEN, made)
     write(made, KEYS)

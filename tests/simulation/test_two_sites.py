@@ -15,7 +15,7 @@ from tests.simulation.test_running_cluster import quick, running
 from shardwright.app.environment import topology_of
 from shardwright.model.plan import Failover
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_fitted_state
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.run_context import RunContext

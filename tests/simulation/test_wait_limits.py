@@ -16,8 +16,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, Silence
 from shardwright.modes.cluster.control.canary_keys import check_canaries
 from shardwright.modes.cluster.control.converge import await_views
-from shardwright.modes.cluster.control.diagnose import unmet_error
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
+from shardwright.modes.cluster.control.phases.diagnose import unmet_error
 from shardwright.modes.run_context import RunContext
 from shardwright.ports import ReplyError
 

@@ -26,7 +26,7 @@ from tests.kit.simulations import judge
 from tests.kit.ways_back import PASSWORDS, TEN_HOSTS, Fields, document
 
 from shardwright.app.environment import load, topology_of
-from shardwright.app.run_options import CONSENTS
+from shardwright.app.options.run_options import CONSENTS
 from shardwright.errors import SpecError
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import StartState
@@ -34,7 +34,7 @@ from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 from shardwright.spec.load import loads
-from shardwright.spec.schema import KubernetesSection, SpecSection
+from shardwright.spec.schema.document import KubernetesSection, SpecSection
 
 TWO_VALUES = {"mode", "platform", "transport"}
 """Beside the switches, these have only one value other than their default."""

@@ -21,7 +21,7 @@ from typing import Any
 from shardwright.adapters import ansible_config, inventory_program
 from shardwright.errors import ApplyError, Problem, SpecError
 from shardwright.spec.inventory import VARIABLES, Inventory, InventoryHost, Tool, is_ip, variable_names
-from shardwright.spec.scaffold import FoundHost
+from shardwright.spec.writing.scaffold import FoundHost
 
 TOOL = Tool.ANSIBLE
 _SETTINGS = {

@@ -49,12 +49,12 @@ from shardwright.server.certificates import (
     read_leaf,
 )
 from shardwright.server.pem import decode, public_part
-from shardwright.spec.file_access import may_exist
-from shardwright.spec.kubernetes import service_domain
+from shardwright.spec.checks.kubernetes import service_domain
+from shardwright.spec.checks.security import UNREAD
+from shardwright.spec.local_files.file_access import may_exist
+from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.model import ClusterSpec, HostSpec, KubernetesSpec
-from shardwright.spec.regular_files import read_regular
-from shardwright.spec.security import UNREAD
-from shardwright.spec.tls_model import CLIENT, Tls
+from shardwright.spec.model.tls import CLIENT, Tls
 
 MOST_BYTES = 1 << 20
 LOOPBACK = ("127.0.0.1", "localhost")

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from shardwright.adapters import ansible_inventory, pyinfra_inventory
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.file_access import absence
 from shardwright.spec.inventory import Inventory, Tool
-from shardwright.spec.schema import InventorySection
+from shardwright.spec.local_files.file_access import absence
+from shardwright.spec.schema.document import InventorySection
 
 SNIFFED_BYTES = 1 << 20
 

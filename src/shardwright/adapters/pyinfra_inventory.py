@@ -15,7 +15,7 @@ from pathlib import Path
 from shardwright.adapters import inventory_program
 from shardwright.errors import ApplyError, Problem, SpecError
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool, is_ip
-from shardwright.spec.scaffold import FoundHost
+from shardwright.spec.writing.scaffold import FoundHost
 
 TOOL = Tool.PYINFRA
 LISTING = "SHARDWRIGHT_LISTING"

@@ -20,9 +20,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from shardwright.spec.file_access import denial
-from shardwright.spec.jump_host import NONE
+from shardwright.spec.local_files.file_access import denial
 from shardwright.spec.model import Ssh
+from shardwright.spec.values.jump_host import NONE
 
 Options = Mapping[str, list[str]]
 """The values of each option, by its name in lower case."""

@@ -39,10 +39,10 @@ from paramiko.pkey import UnknownKeyType
 from shardwright.adapters import ssh_config
 from shardwright.adapters.ssh import keep_alive
 from shardwright.adapters.ssh_config import Login, Options
-from shardwright.spec.file_access import is_readable_file
-from shardwright.spec.jump_host import hops, jump_hosts, through
+from shardwright.spec.local_files.file_access import is_readable_file
+from shardwright.spec.local_files.ssh_key import has_passphrase
 from shardwright.spec.model import HostSpec, Ssh
-from shardwright.spec.ssh_key import has_passphrase
+from shardwright.spec.values.jump_host import hops, jump_hosts, through
 
 CONNECT_SECONDS = 15
 """Limit for each step of a login: TCP, the server's greeting, authentication."""

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from shardwright.adapters.background_load import ThreadedLoad
 from shardwright.app.executor import execute
+from shardwright.app.health.proof import prove
 from shardwright.app.job import Job
 from shardwright.app.last_copies import refuse_drill
-from shardwright.app.proof import prove
 from shardwright.app.session import Session
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.model.plan import Phase, Plan

@@ -31,11 +31,11 @@ from shardwright.platforms.hosts.seats import HostAddresses, seats_of
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.ports import Addresses
 from shardwright.spec import load as spec_file
-from shardwright.spec import mappings
 from shardwright.spec import model as spec_model
 from shardwright.spec.inventory import Inventory
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
-from shardwright.spec.spec_text import spec_text
+from shardwright.spec.text import mappings
+from shardwright.spec.text.spec_text import spec_text
 
 if TYPE_CHECKING:
     from shardwright.platforms.hosts.blueprint.host_blueprints import HostBlueprints
@@ -257,6 +257,6 @@ load = cache(read)
 
 def _read_secret(kubernetes: KubernetesSpec, name: str) -> Mapping[str, bytes]:
     from shardwright.adapters.clock import RealClock
-    from shardwright.platforms.kubernetes.control.secrets import read_secret  # hosts don't need its imports
+    from shardwright.platforms.kubernetes.control.records.secrets import read_secret  # hosts don't need its imports
 
     return read_secret(kubernetes, name, RealClock())

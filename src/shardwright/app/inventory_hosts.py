@@ -9,12 +9,12 @@ from typing import Any
 
 from shardwright.adapters.inventory_entries import addresses_of, entries_of
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.file_access import may_exist
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool
-from shardwright.spec.names import nearest
-from shardwright.spec.schema import InventorySection, SshSection
-from shardwright.spec.spec_text import spec_text
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.local_files.file_access import may_exist
+from shardwright.spec.schema.document import InventorySection, SshSection
+from shardwright.spec.text.spec_text import spec_text
+from shardwright.spec.text.yaml_lines import read_yaml
+from shardwright.spec.values.names import nearest
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class Origin:
 
 @dataclass
 class HostFinder:
-    """`spec.draft.FindHosts` for the spec at `path`. After a call, `origin` says where the hosts came from.
+    """`FindHosts` for the spec at `path`. After a call, `origin` says where the hosts came from.
 
     `given` is the inventory that the command line was given; its path starts at the working directory.
     """
@@ -69,7 +69,7 @@ class HostFinder:
         return entries_of(members, inventory.tool, config, inventory.login, ssh.model_fields_set)
 
     def addresses(self, group: str) -> list[str]:
-        """`spec.draft.FindAddresses`: the addresses of another group of the inventory that gave the hosts."""
+        """`FindAddresses`: the addresses of another group of the inventory that gave the hosts."""
         assert self._found is not None
         inventory, section, config = self._found
         if inventory is not self.running and inventory.tool is Tool.ANSIBLE:  # it resolves templates for one group

@@ -12,12 +12,12 @@ from platform import system
 from shardwright.app import run_record
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
+from shardwright.app.health.silence_causes import add_silence_causes
 from shardwright.app.open_session import open_session, session_of
-from shardwright.app.parse_request import check_confirmations
+from shardwright.app.options.parse_request import check_confirmations
 from shardwright.app.preview import Preview
 from shardwright.app.request import Request
 from shardwright.app.session import Session, Stage
-from shardwright.app.silence_causes import add_silence_causes
 from shardwright.app.verbs import VERBS, Dry, Lock, Login, Verb, verb_of
 from shardwright.errors import ApplyError, PlanError, ServersSilent, ShardwrightError, unchanged
 from shardwright.model.option_words import Wording

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from shardwright.adapters import run_metadata
-from shardwright.app.restore_hints import hints_of
+from shardwright.app.data_safety.restore_hints import hints_of
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError, SpecError
 from shardwright.model.report import Report

@@ -14,8 +14,8 @@ from shardwright.app.environment import Environment, path_of
 from shardwright.app.request import Request
 from shardwright.errors import Problem, ShardwrightError, SpecError
 from shardwright.model.run import Command
-from shardwright.spec.file_access import may_exist
 from shardwright.spec.load import TooFewHosts
+from shardwright.spec.local_files.file_access import may_exist
 from shardwright.spec.model import ClusterSpec, Domain
 
 

@@ -189,13 +189,13 @@ LIVE_SOURCE = (
 _DEPLOY = Verb(
     "deploy",
     (*_SERVERS, "apt_lock_wait", "from_backup", "into", *_BACKUP_FILES),
-    "deploy:deploy",
-    preview="plan:preview_deploy",
+    "deploy.stages:deploy",
+    preview="deploy.plan:preview_deploy",
     lock=Lock.LATER,
     looks=False,
     supervises=True,
     installs=True,
-    without_hosts="deploy:end_without_hosts",
+    without_hosts="deploy.stages:end_without_hosts",
     ends=("slots-unsettled", "nodes-silent", "pods-missing", "reboot-undeployed", "reboot-unhealthy"),
 )
 VERBS: Mapping[Command, Verb] = {
@@ -239,8 +239,8 @@ VERBS: Mapping[Command, Verb] = {
     Command.APPLY: Verb(
         "apply",
         (*_SERVERS, "out"),
-        "deploy:apply",
-        preview="plan:preview_deploy",
+        "deploy.stages:apply",
+        preview="deploy.plan:preview_deploy",
         lock=Lock.LATER,
         login=Login.NEVER,
         looks=False,
@@ -250,7 +250,7 @@ VERBS: Mapping[Command, Verb] = {
     Command.VERIFY: Verb(
         "verify",
         ("deep", "reports"),
-        "verify:verify",
+        "health.verify:verify",
         preview=Dry.SKIPS,
         lock=Lock.NEVER,
         login=Login.IF_GIVEN,
@@ -264,7 +264,7 @@ VERBS: Mapping[Command, Verb] = {
     Command.DRIFT: Verb(
         "drift",
         ("reports",),
-        "verify:drift",
+        "health.verify:drift",
         preview=Dry.SKIPS,
         lock=Lock.NEVER,
         login=Login.IF_GIVEN,

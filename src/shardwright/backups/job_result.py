@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from shardwright.backups.recovery import DrillRecord, RecoveryState
+from shardwright.backups.freshness import DrillRecord, Freshness
 from shardwright.model.report import Finding, Severity
 
 FORMAT = 1
@@ -31,7 +31,7 @@ class JobResult:
 
     findings: tuple[Finding, ...] = ()
     refused: bool = False
-    state: RecoveryState | None = None
+    state: Freshness | None = None
 
     @property
     def error(self) -> Finding | None:
@@ -74,7 +74,7 @@ def read_result(text: str) -> JobResult | None:
         return None
 
 
-def _state_fields(state: RecoveryState, longest: int) -> dict[str, object]:
+def _state_fields(state: Freshness, longest: int) -> dict[str, object]:
     drill = state.drill
     return {
         "cluster": state.cluster,
@@ -89,7 +89,7 @@ def _state_fields(state: RecoveryState, longest: int) -> dict[str, object]:
     }
 
 
-def _state(fields: Mapping[str, Any]) -> RecoveryState:
+def _state(fields: Mapping[str, Any]) -> Freshness:
     drill = fields["drill"]
     record = DrillRecord(float(drill["ended"]), float(drill["seconds"]), int(drill["keys"]), str(drill["failure"]))
-    return RecoveryState(str(fields["cluster"]), str(fields["backup"]), float(fields["point"]), record)
+    return Freshness(str(fields["cluster"]), str(fields["backup"]), float(fields["point"]), record)

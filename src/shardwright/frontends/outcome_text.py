@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TextIO
 
-from shardwright.app.connect import client_urls, proxy_endpoints
+from shardwright.app.clients.connect import client_urls, proxy_endpoints
 from shardwright.app.environment import Environment
 from shardwright.app.run import Outcome
 from shardwright.errors import ShardwrightError

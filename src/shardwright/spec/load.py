@@ -1,7 +1,7 @@
 """`load`: reads `cluster.yml` into a `ClusterSpec`, or reports every mistake in it at once, each with its line.
 
 Reads only this file and the files it names. Its caller reads inventories, DNS and Kubernetes Secrets. `schema` checks
-single fields; `checks`, `storage` and `security` check rules between them.
+single fields; `checks` has the rules between them.
 """
 
 from __future__ import annotations
@@ -14,23 +14,23 @@ from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec import (
+from shardwright.spec.checks import (
     addresses,
-    checks,
     engine_source,
     firewall,
     kubernetes,
-    mappings,
     modules,
     sentinel,
-    sidecar_checks,
+    sidecars,
     standalone,
     storage,
     tls,
     users,
 )
-from shardwright.spec import security as spec_security
-from shardwright.spec.draft import Draft, FindAddresses, FindHosts, draft
+from shardwright.spec.checks import hosts as host_checks
+from shardwright.spec.checks import security as spec_security
+from shardwright.spec.checks.draft import Draft, FindAddresses, FindHosts, draft
+from shardwright.spec.checks.repository import repository_of
 from shardwright.spec.model import (
     ClusterSpec,
     Domain,
@@ -46,11 +46,11 @@ from shardwright.spec.model import (
     Transport,
     UserSpec,
 )
-from shardwright.spec.repository import repository_of
-from shardwright.spec.schema import EngineSection, HostSection, InventoryHostSection, PersistenceSection
-from shardwright.spec.security_schema import SecuritySection
-from shardwright.spec.spec_text import spec_text
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.schema.document import EngineSection, HostSection, InventoryHostSection, PersistenceSection
+from shardwright.spec.schema.security import SecuritySection
+from shardwright.spec.text import mappings
+from shardwright.spec.text.spec_text import spec_text
+from shardwright.spec.text.yaml_lines import read_yaml
 
 ReadSecret = Callable[[KubernetesSpec, str], Mapping[str, bytes]]
 """Returns the fields of the Kubernetes Secret with a name; none if it does not exist."""
@@ -137,7 +137,7 @@ def loads(
         sentinel.settle(made)
         standalone.settle(made)
         engine_source.settle(made)
-        checks.check(made)
+        host_checks.check(made)
         engine_source.check(made)
         made.sections["repository"] = repository_of(made)
         storage.check(made)
@@ -145,7 +145,7 @@ def loads(
         tls.check(made)
         sentinel.check(made)
         standalone.check(made)
-        sidecar_checks.check(made)
+        sidecars.check(made)
         firewall.check(made, find_addresses)
         modules.check(made)
         known = (os.environ if env is None else env) if passwords else None
@@ -203,8 +203,8 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         kubernetes=kubernetes.section_of(made),
         tls=tls.section_of(made, secrets, file_name),
         sentinel=sentinel.section_of(made),
-        exporter=sidecar_checks.section_of(made, "exporter"),
-        haproxy=sidecar_checks.section_of(made, "haproxy"),
+        exporter=sidecars.section_of(made, "exporter"),
+        haproxy=sidecars.section_of(made, "haproxy"),
         firewall=firewall.section_of(made),
         modules=modules.section_of(made),
         from_inventory=bool(made.inventory_names),
@@ -212,13 +212,13 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
 
 
 def _host(made: Draft, index: int, host: HostSection) -> HostSpec:
-    ssh = spec_security.ssh_login(made, checks.ssh_of(made, host))
+    ssh = spec_security.ssh_login(made, host_checks.ssh_of(made, host))
     if isinstance(host, InventoryHostSection) and host.sudo_password is not None:
         ssh = replace(ssh, sudo_password=host.sudo_password)
     return HostSpec(
         name=host.name,
         address=host.address,
-        ports=checks.ports_of(made, host),
+        ports=host_checks.ports_of(made, host),
         zone=host.zone,
         rack=host.rack,
         connect=host.connect,

@@ -17,8 +17,8 @@ from threading import Thread
 from typing import Any
 
 from shardwright.model.secret import Secret
-from shardwright.platforms.kubernetes.control.credentials import Login
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.platforms.kubernetes.control.client.credentials import Login
+from shardwright.spec.text.yaml_lines import read_yaml
 
 
 @dataclass

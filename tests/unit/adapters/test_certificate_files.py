@@ -18,9 +18,9 @@ from shardwright.adapters.certificate_files import certificates_in_secret, certi
 from shardwright.errors import PlanError, SpecError
 from shardwright.model.secret import Secret
 from shardwright.server.certificates import current_time
+from shardwright.spec.checks.security import UNREAD
 from shardwright.spec.model import ClusterSpec, KubernetesSpec, Mode
-from shardwright.spec.security import UNREAD
-from shardwright.spec.tls_model import AuthClients, Tls
+from shardwright.spec.model.tls import AuthClients, Tls
 
 
 def made_in(directory: Path, auth: AuthClients = AuthClients.OPTIONAL) -> ClusterSpec:

@@ -7,8 +7,8 @@ import paramiko
 import pytest
 
 from shardwright.adapters import ssh_config, ssh_login
-from shardwright.spec.jump_host import hops
 from shardwright.spec.model import Ssh
+from shardwright.spec.values.jump_host import hops
 
 KEYS = [f"{key.get_name()} {key.get_base64()}" for key in (paramiko.ECDSAKey.generate() for _ in range(4))]
 KNOWN_HOSTS = f"""\

@@ -13,7 +13,7 @@ from shardwright.adapters.ansible_inventory import read_inventory
 from shardwright.errors import ApplyError, SpecError
 from shardwright.frontends.ansible import blueprint_data, inventory
 from shardwright.spec.load import load
-from shardwright.spec.scaffold import write_environment
+from shardwright.spec.writing.scaffold import write_environment
 
 SPEC = """\
 name: cache

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from shardwright.adapters.resp import RespTransport
+from shardwright.app.deploy.server_plan import awaits_servers
 from shardwright.app.hosts import check_passwords
 from shardwright.app.preview import Preview
-from shardwright.app.server_plan import awaits_servers
 from shardwright.errors import ServersSilent
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.placement import PlaceForecast, Placement

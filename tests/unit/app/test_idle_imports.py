@@ -7,15 +7,15 @@ import time
 
 import pytest
 
-from shardwright.app import deploy
-from shardwright.app.idle_imports import importing_when_idle
+from shardwright.app.deploy import stages
+from shardwright.app.deploy.idle_imports import importing_when_idle
 
-LATER = sorted({module for modules in deploy._LATER_IMPORTS.values() for module in modules})
+LATER = sorted({module for modules in stages._LATER_IMPORTS.values() for module in modules})
 
 
 def test_a_run_starts_without_the_modules_of_its_later_stages():
     assert all(importlib.util.find_spec(module) for module in LATER)
-    code = "import sys, shardwright.app.run, shardwright.app.deploy, shardwright.app.hosts.site; print(*sys.modules)"
+    code = "import sys, shardwright.app.run, shardwright.app.deploy.stages, shardwright.app.hosts.site; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=120, check=True)
     assert {"redis", *LATER} & set(done.stdout.split()) == set()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.errors import PlanError
 from shardwright.imports.source_url import SourceUrl, read_url
 from shardwright.model.run import Command

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.kit.specs import lab
 
-from shardwright.app.parse_request import check_confirmations, parse_request
+from shardwright.app.options.parse_request import check_confirmations, parse_request
 from shardwright.app.request import Into
 from shardwright.errors import ShardwrightError
 from shardwright.model.drill import DrillKind

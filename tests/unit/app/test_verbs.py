@@ -13,7 +13,7 @@ from scripts.verb_files.ansible_modules import module_files
 from scripts.verb_files.ansible_roles import role_files
 
 from shardwright.app import verbs as table
-from shardwright.app.options import OPTIONS
+from shardwright.app.options.table import OPTIONS
 from shardwright.app.request import Request
 from shardwright.app.run import function_of
 from shardwright.app.verbs import VERBS, Role, Subcommand, Verb
@@ -60,7 +60,7 @@ def test_each_function_of_pyinfra_has_the_options_of_its_row():
         import inspect
 
         from shardwright import deploys
-        from shardwright.app.options import OPTIONS
+        from shardwright.app.options.table import OPTIONS
         from shardwright.app.verbs import VERBS
 
         annotations = {

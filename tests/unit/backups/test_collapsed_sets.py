@@ -8,7 +8,7 @@ import pytest
 from tests.kit.written_sets import write_set
 
 from shardwright.app.backup.chosen_set import chosen_set
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.backups.control.store import open_store
 from shardwright.backups.retention import expired_sets
 from shardwright.errors import PlanError

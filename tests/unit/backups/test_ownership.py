@@ -10,12 +10,12 @@ import pytest
 from tests.kit.written_sets import write_set
 
 from shardwright.app.backup.chosen_set import chosen_set
+from shardwright.app.backup.freshness import observe
 from shardwright.app.backup.last_with_data import last_with_data
 from shardwright.app.backup.old_sets import OldSets
 from shardwright.app.backup.owner import owner_without_session
-from shardwright.app.backup.recovery import observe
 from shardwright.app.environment import load, read
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.app.session import Session
 from shardwright.backups.control.backup_directory import interrupted_set, read_set
 from shardwright.backups.control.store import delete_backup

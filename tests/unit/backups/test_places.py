@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.errors import PlanError
 from shardwright.frontends.cli import main
 from shardwright.model.backup_place import read_place

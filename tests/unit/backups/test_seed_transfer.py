@@ -31,7 +31,7 @@ from shardwright.platforms.hosts.control.seed_files import HostSeedFiles
 from shardwright.platforms.hosts.control.shared_backup import SharedBackup
 from shardwright.ports import no_lock
 from shardwright.spec.model import ServiceManager
-from shardwright.spec.mounts import MountSpec
+from shardwright.spec.model.mounts import MountSpec
 
 SPEC = """\
 name: trial

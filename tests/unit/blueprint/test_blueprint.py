@@ -19,7 +19,7 @@ from shardwright.platforms.hosts.blueprint.build import blueprint
 from shardwright.platforms.hosts.blueprint.host_blueprints import engine_install
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource
 from shardwright.spec.model import ClusterSpec, HostSpec, Paths, Persistence, Security, ServiceManager, Ssh
-from shardwright.spec.mounts import MountSpec
+from shardwright.spec.model.mounts import MountSpec
 
 SYSTEM_DIRECTORIES = {
     "/etc/systemd/system",

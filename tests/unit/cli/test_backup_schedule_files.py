@@ -13,7 +13,7 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
-from shardwright.app.backup.recovery import observe
+from shardwright.app.backup.freshness import observe
 from shardwright.app.backup.schedule import scheduled_arguments
 from shardwright.errors import ObservationError
 from shardwright.frontends.cli import main
@@ -92,7 +92,7 @@ def test_a_directory_that_hangs_does_not_hang_verify() -> None:
 def test_a_drill_has_failed_when_it_is_killed_and_not_while_it_runs() -> None:
     Path("cluster.yml").write_text(SPEC)
     drill = (
-        "from shardwright.app.backup.recovery import Path, _running\n"
+        "from shardwright.app.backup.freshness import Path, _running\n"
         "from shardwright.app.backup.schedule import owner_without_session, read\n"
         "with _running(owner_without_session(read(Path('cluster.yml'))), Path()): input('runs\\n')"
     )

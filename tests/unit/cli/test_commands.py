@@ -12,8 +12,8 @@ import click
 import pytest
 from click.testing import CliRunner, Result
 
-from shardwright.app import engine_cli
-from shardwright.app.connect import ClientEndpoint
+from shardwright.app.clients import engine_cli
+from shardwright.app.clients.connect import ClientEndpoint
 from shardwright.app.project import find_environment
 from shardwright.frontends.cli import main
 from shardwright.model.endpoint import Endpoint

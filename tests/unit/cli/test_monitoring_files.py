@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 from tests.kit.environments import ROOT
 from tests.kit.hints import advised
 
-from shardwright.app.monitoring import write_monitoring
+from shardwright.app.prometheus.monitoring import write_monitoring
 from shardwright.frontends.cli import main
 
 SPEC = """\

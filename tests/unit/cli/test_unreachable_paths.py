@@ -13,7 +13,7 @@ from tests.kit.environments import ROOT
 from tests.kit.ports import block
 from tests.kit.privileges import OBEYING_MODES
 
-from shardwright.spec.json_schema import json_schema
+from shardwright.spec.schema.json_schema import json_schema
 
 LOCAL = (
     "{engine: bundled, paths: {base: base}, hosts: [{name: h1, address: 127.0.0.1, connect: '@local', ports: [PORT]}]}"

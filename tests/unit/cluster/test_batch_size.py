@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 from shardwright.model.wire import Reply
-from shardwright.modes.cluster.control.batch_size import AIM, BatchSize
+from shardwright.modes.cluster.control.migration.batch_size import AIM, BatchSize
 
 
 @dataclass

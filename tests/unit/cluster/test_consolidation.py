@@ -14,7 +14,7 @@ from shardwright.model.endpoint import Endpoint, NodeId
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS, SlotSet
 from shardwright.model.wire import Answer, Command, Reply, ReplyError, Silence
-from shardwright.modes.cluster.control.observe import observe
+from shardwright.modes.cluster.control.observation.observe import observe
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Health, Observation, Role
 from shardwright.modes.cluster.state import ClusterState

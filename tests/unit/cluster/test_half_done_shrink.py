@@ -9,7 +9,7 @@ from tests.kit.strategies import topology
 
 from shardwright.model.report import Severity
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.verify import verify
 from shardwright.modes.run_context import RunContext
 from shardwright.report.status_text import status_text

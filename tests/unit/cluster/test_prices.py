@@ -15,8 +15,8 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.model.slots import slot_of
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_fitted_state
-from shardwright.modes.cluster.control.price_plan import price_plan
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state
+from shardwright.modes.cluster.control.observation.price_plan import price_plan
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.prices import Weight, price
 from shardwright.modes.cluster.state import ClusterState

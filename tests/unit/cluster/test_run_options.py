@@ -8,7 +8,14 @@ from pathlib import Path
 import pytest
 
 import shardwright
-from shardwright.app.run_options import CONSENTS, check_names, read_bandwidth, read_consents, read_seconds, read_switch
+from shardwright.app.options.run_options import (
+    CONSENTS,
+    check_names,
+    read_bandwidth,
+    read_consents,
+    read_seconds,
+    read_switch,
+)
 from shardwright.errors import SpecError
 
 

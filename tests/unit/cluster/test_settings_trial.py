@@ -9,7 +9,7 @@ from tests.kit.strategies import topology
 
 from shardwright.model.plan import Until
 from shardwright.modes.cluster.control.converge import converge
-from shardwright.modes.cluster.control.observe import read_fitted_state
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state
 from shardwright.modes.cluster.plan import plan
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.run_context import RunContext

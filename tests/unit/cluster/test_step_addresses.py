@@ -12,7 +12,7 @@ from shardwright.model.plan import Meet, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
-from shardwright.modes.cluster.control.apply import PhaseSender
+from shardwright.modes.cluster.control.phases.apply import PhaseSender
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.observation import Observation
 from shardwright.modes.run_context import RunContext

@@ -21,8 +21,8 @@ from shardwright.platforms.hosts.firewall.ufw import Ufw, parse_rules
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.report.placement_text import ports_text
-from shardwright.spec.firewall_model import FirewallSpec
 from shardwright.spec.model import Ssh
+from shardwright.spec.model.firewall import FirewallSpec
 
 SPEC = replace(specs.lab(), firewall=FirewallSpec(clients=("192.0.2.0/24",)))
 BLUEPRINT = specs.blueprint_of(SPEC)

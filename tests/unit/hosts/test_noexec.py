@@ -12,7 +12,7 @@ from shardwright.app.environment import Environment
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Mount
 from shardwright.platforms.hosts.state import preflight
 from shardwright.platforms.hosts.state.model import DiskState, HostState
-from shardwright.spec.sidecars import Listen, Sidecar
+from shardwright.spec.model.sidecars import Listen, Sidecar
 
 
 def refusals(environment: Environment, blueprint: Blueprint, state: HostState) -> list[str]:

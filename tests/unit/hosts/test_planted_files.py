@@ -21,7 +21,7 @@ from tests.kit.waiting import wait_for
 from tests.unit.hosts.test_change_script import sh
 from tests.unit.hosts.test_other_users import GID, PRIVATE, UID, Host, give, host, look, their_link, with_library
 
-from shardwright.app.members import members_script
+from shardwright.app.health.members import members_script
 from shardwright.platforms.hosts import bootstrap
 from shardwright.platforms.hosts.control.lock import _HOLD
 from shardwright.platforms.hosts.state.host_questions import script_text

@@ -13,7 +13,7 @@ from shardwright.platforms.hosts.blueprint.sidecars import program_refusals
 from shardwright.platforms.hosts.changes.plan import changes
 from shardwright.platforms.hosts.changes.removal import removals
 from shardwright.platforms.hosts.state.model import HostState, PathState
-from shardwright.spec.sidecars import EXPORTER, Listen, Sidecar
+from shardwright.spec.model.sidecars import EXPORTER, Listen, Sidecar
 
 SERVICE = "shardwright-staging-server-exporter@9121.service"
 

@@ -17,7 +17,7 @@ from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import HostState, MountState
 from shardwright.platforms.hosts.storage.stale_mounts import lost_directories, remount_changes, stale_errors
 from shardwright.platforms.hosts.storage.verdict import StorageState, judge, outage, parse, verdict, with_wanted_export
-from shardwright.spec.mounts import StorageUse
+from shardwright.spec.model.mounts import StorageUse
 
 __all__ = ["sh"]
 

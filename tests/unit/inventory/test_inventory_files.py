@@ -15,7 +15,7 @@ from shardwright.adapters import inventory_program
 from shardwright.app.environment import read
 from shardwright.errors import ShardwrightError
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool
-from shardwright.spec.json_schema import json_schema
+from shardwright.spec.schema.json_schema import json_schema
 
 SECRET = "s3cret-of-the-inventory"
 BASE = {"name": "cache", "engine": "valkey", "replicas": 0, "spread": "none", "security": {"open": True}}

@@ -13,13 +13,13 @@ from tests.kit.hints import advised
 
 from shardwright.app.backup.known_places import known_places, note_place
 from shardwright.app.environment import read
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.errors import PlanError, SpecError
 from shardwright.frontends.cli import main
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.run import Command
 from shardwright.spec.inventory import Inventory, InventoryHost, Tool
-from shardwright.spec.json_schema import json_schema
+from shardwright.spec.schema.json_schema import json_schema
 
 SPEC = "name: cache\nengine: valkey\nsecurity: {open: true}\n"
 TWO_EACH = SPEC + "hosts: {group: cache, instances: 2}\n"

@@ -12,9 +12,9 @@ from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
 
 from shardwright.errors import ShardwrightError
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.http_proxy import proxy_of
-from shardwright.platforms.kubernetes.control.kubeconfig import login
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.http_proxy import proxy_of
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 
 CONFIG = """\
 current-context: shop

@@ -14,10 +14,10 @@ from tests.kit.kubernetes.scripted_server import answer, page, scripted_server
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ShardwrightError
-from shardwright.platforms.kubernetes.control import api as api_module
-from shardwright.platforms.kubernetes.control import port_forward
-from shardwright.platforms.kubernetes.control.api import Api, Status
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client import api as api_module
+from shardwright.platforms.kubernetes.control.client import port_forward
+from shardwright.platforms.kubernetes.control.client.api import Api, Status
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 
 pytestmark = pytest.mark.timeout(120)
 POD = {"kind": "Pod", "metadata": {"name": "one"}}

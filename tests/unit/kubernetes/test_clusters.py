@@ -27,12 +27,12 @@ from shardwright.model.certificates import Certificates
 from shardwright.model.progress import no_progress
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import Command
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.encryption import refuse_other_ca
-from shardwright.platforms.kubernetes.control.label_nodes import label_nodes, node_labels
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.nodes.label_nodes import label_nodes, node_labels
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.volumes import check_class, refuse_second_cluster
-from shardwright.platforms.kubernetes.control.watch_pods import PodWait
+from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
+from shardwright.platforms.kubernetes.control.rollout.refused_changes import refuse_other_ca
+from shardwright.platforms.kubernetes.control.storage.volumes import check_class, refuse_second_cluster
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.nodes import NodeImage, look
 from shardwright.platforms.kubernetes.pods import PodState

@@ -9,8 +9,8 @@ from tests.kit.kubernetes.api_server import api_server
 from tests.kit.pod_specs import SPEC
 
 from shardwright.model.process import Needs
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.stale_containers import stale_containers
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.pods.stale_containers import stale_containers
 from shardwright.platforms.kubernetes.pods import pod_state, server_container
 from shardwright.spec.load import loads
 

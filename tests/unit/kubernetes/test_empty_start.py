@@ -13,7 +13,7 @@ from shardwright.model.disk import Disk, Position, Start
 from shardwright.model.key_record import KeyCount, KeyRecord
 from shardwright.model.seat import Seat
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.spec.load import loads
 
 SPEC = """\

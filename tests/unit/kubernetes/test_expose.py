@@ -26,10 +26,10 @@ from shardwright.platforms.kubernetes.expose import (
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
 from shardwright.platforms.kubernetes.network_policy import fitted
 from shardwright.platforms.kubernetes.pods import PodState
-from shardwright.spec.expose_model import OuterAddress
-from shardwright.spec.expose_schema import ExposeSection
 from shardwright.spec.load import loads
-from shardwright.spec.policy_model import EVERYONE, NetworkRules
+from shardwright.spec.model.expose import OuterAddress
+from shardwright.spec.model.policies import EVERYONE, NetworkRules
+from shardwright.spec.schema.expose import ExposeSection
 
 RANGES = "sourceRanges: [192.0.2.0/24]"
 NODE_PORT = f"type: NodePort, {RANGES}"

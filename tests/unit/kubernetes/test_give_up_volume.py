@@ -7,8 +7,8 @@ from tests.kit.kubernetes.api_server import api_server
 from tests.kit.pod_specs import SPEC
 
 from shardwright.errors import ApplyError
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.give_up_volume import give_up_volume
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.storage.give_up_volume import give_up_volume
 from shardwright.spec.load import loads
 
 PODS, CLAIMS = "/api/v1/namespaces/pods/pods", "/api/v1/namespaces/pods/persistentvolumeclaims"

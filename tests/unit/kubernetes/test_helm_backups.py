@@ -22,15 +22,15 @@ from shardwright.app.reconcile.backups.chart_jobs import ChartJobs, read_chart_j
 from shardwright.app.reconcile.backups.claim import claim_findings
 from shardwright.app.reconcile.backups.first_restore import FirstRestore
 from shardwright.app.reconcile.backups.unused_values import unused_values
+from shardwright.backups.freshness import DrillRecord, Freshness
 from shardwright.backups.job_result import JobResult, read_result
-from shardwright.backups.recovery import DrillRecord, RecoveryState
 from shardwright.backups.restore_record import RestoreRecord
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.progress import no_progress
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.jobs import job_state
-from shardwright.spec.backup_schedule import BackupSchedule, Period
+from shardwright.spec.model.backup_schedule import BackupSchedule, Period
 
 SPEC = {
     "name": "cache",
@@ -41,7 +41,7 @@ SPEC = {
 }
 NOW, HOUR = 1_800_000_000, 3_600
 SET = "cache-20270115T070000Z-432d"
-STATE = RecoveryState("cache", SET, NOW - HOUR, DrillRecord(NOW - 2 * HOUR, 2.5, 300))
+STATE = Freshness("cache", SET, NOW - HOUR, DrillRecord(NOW - 2 * HOUR, 2.5, 300))
 STORED = (
     '{"format": 1, "findings": [], "refused": false, "state": {"cluster": "cache", "backup": '
     '"cache-20270115T070000Z-432d", "point": 1799996400, "drill": {"ended": 1799992800, "seconds": 2.5, "keys": 300, '

@@ -15,7 +15,7 @@ from tests.unit.sentinel.test_key_watch import primary
 
 from shardwright.app import run_record
 from shardwright.app.backup.known_places import known_places, note_place
-from shardwright.app.missing_keys import with_missing_keys
+from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.model.backup_owner import Owner
@@ -25,7 +25,7 @@ from shardwright.model.option_words import for_reconciler
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding, MemberRow, Report, ShardRow
 from shardwright.model.run import Command
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 
 RECORD = "/api/v1/namespaces/pods/configmaps/cache.key-counts"

@@ -8,10 +8,10 @@ from tests.kit.kubernetes.api_server import api_server
 
 from shardwright.app.reconcile.tenure import holding, is_deposed
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control import lease
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.lease import LeaseLock
-from shardwright.platforms.kubernetes.control.reconciler_status import write_status
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records import lease
+from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
+from shardwright.platforms.kubernetes.control.records.reconciler_status import write_status
 
 
 def test_a_lost_answer_leaves_the_lock_ours_and_another_holder_ends_the_run() -> None:

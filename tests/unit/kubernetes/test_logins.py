@@ -30,14 +30,14 @@ from tests.kit.kubernetes.kubeconfigs import (
 )
 
 from shardwright.errors import ShardwrightError
-from shardwright.platforms.kubernetes.control import credential_plugin, kubeconfig_loader
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.kubeconfig import login
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client import credential_plugin, kubeconfig_loader
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 
 KUBELOGIN = f"exec: {{apiVersion: {BETA}, command: ./login, args: [--client-secret, {SECRET}, --password={SECRET}2]}}"
 ASKS = """\
-from shardwright.platforms.kubernetes.control.kubeconfig import login
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 print(*(login("", "").authorization.reveal() for _ in range(2)), sep=",")
 """
 
@@ -223,7 +223,7 @@ def test_no_spinner_overwrites_the_question_of_a_plugin(write):
     program = """
 import pyinfra_cli, sys, gevent, gevent.event, pyinfra.progress
 from shardwright.frontends.pyinfra import internals
-from shardwright.platforms.kubernetes.control import credential_plugin, kubeconfig
+from shardwright.platforms.kubernetes.control.client import credential_plugin, kubeconfig
 from shardwright.report.terminal import progress_to
 internals.SPINNER_PATIENCE, progress = 0.05, progress_to(sys.stderr)
 internals.calm_spinner(credential_plugin.running.is_set)
@@ -317,7 +317,7 @@ import pyinfra_cli, sys
 from functools import partial
 import shardwright.app.run, shardwright.app.kubernetes.site, shardwright.app.adopt.pods
 from shardwright.adapters.clock import RealClock
-from shardwright.platforms.kubernetes.control import api, kubeconfig
+from shardwright.platforms.kubernetes.control.client import api, kubeconfig
 assert sys.modules["gevent.monkey"].is_module_patched("ssl") and "kubernetes" not in sys.modules
 client = api.Api(partial(kubeconfig.login, "", ""), "", RealClock())
 print(client.run_parallel(client.objects, ["Pod", "Secret"]), list(client.watch("Pod", "", "", 1)))

@@ -22,11 +22,11 @@ from shardwright.model.disk import Position, Start
 from shardwright.model.run import Command
 from shardwright.modes.replication.recovery import recover
 from shardwright.modes.replication.survey import Absence, Member, ShardSurvey
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.lost_nodes import lost_members
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.volumes import read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.node_fit import free_nodes
 from shardwright.platforms.kubernetes.pods import remedy
 from shardwright.spec.load import loads

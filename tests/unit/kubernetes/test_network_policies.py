@@ -13,8 +13,8 @@ from tests.kit.pod_specs import SPEC, pods
 
 from shardwright.app.backup.schedule import cron_job_files
 from shardwright.app.environment import Environment
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.network_policies import read_policies
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.network.network_policies import read_policies
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
 from shardwright.spec.load import loads
 

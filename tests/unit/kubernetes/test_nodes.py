@@ -12,13 +12,13 @@ from tests.kit.fake_cluster.shell import FakeShell
 from tests.kit.local_shell import local_shell
 from tests.kit.privileges import OTHER_USERS, needs_root
 
-from shardwright.app.engine_image import build_image, node_image
+from shardwright.app.kubernetes.engine_image import build_image, node_image
 from shardwright.errors import ShardwrightError
 from shardwright.model.script_output import Output
 from shardwright.platforms.hosts.bundle.archive import describe, read_manifest, write_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
-from shardwright.platforms.kubernetes.control.make_directories import make_directories
-from shardwright.platforms.kubernetes.control.prepare_nodes import forecast_nodes, prepare_nodes
+from shardwright.platforms.kubernetes.control.nodes.make_directories import make_directories
+from shardwright.platforms.kubernetes.control.nodes.prepare_nodes import forecast_nodes, prepare_nodes
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.static_volumes import StaticVolume
 from shardwright.spec.model import HostSpec

@@ -14,9 +14,9 @@ from tests.kit.pod_specs import SPEC, pods
 
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.cli import main
-from shardwright.platforms.kubernetes.control.api import Api, Status
-from shardwright.platforms.kubernetes.control.apply_manifests import compare
-from shardwright.platforms.kubernetes.control.volumes import check_class
+from shardwright.platforms.kubernetes.control.client.api import Api, Status
+from shardwright.platforms.kubernetes.control.rollout.apply_manifests import compare
+from shardwright.platforms.kubernetes.control.storage.volumes import check_class
 from shardwright.platforms.kubernetes.ownership import owner
 from shardwright.spec.load import loads
 

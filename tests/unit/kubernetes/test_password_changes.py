@@ -17,13 +17,13 @@ from shardwright.app.environment import Environment
 from shardwright.app.reconcile.inputs import Inputs, identity_of
 from shardwright.errors import PlanError
 from shardwright.model.secret import Secret
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.password_record import with_rotations
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
 from shardwright.platforms.kubernetes.password_history import PasswordHistory, rotating
 from shardwright.server.users import lines
 from shardwright.spec.model import Security
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import read_yaml
 
 A, B, C, SHOP = (f'the "pässword" of {name}\'s \\ #1' for name in ("a", "b", "c", "shop"))
 SECRETS = "/api/v1/namespaces/pods/secrets"

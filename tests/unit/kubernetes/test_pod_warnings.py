@@ -6,10 +6,10 @@ import pytest
 from tests.kit.environments import CANARY
 from tests.kit.pod_specs import SPEC
 
-from shardwright.app.silence_causes import add_silence_causes
+from shardwright.app.health.silence_causes import add_silence_causes
 from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.pod_ends import PodEnds
+from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
 from shardwright.platforms.kubernetes.pod_requests import request_findings
 from shardwright.platforms.kubernetes.pods import pod_state
 from shardwright.spec.load import loads

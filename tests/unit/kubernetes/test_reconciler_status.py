@@ -16,8 +16,12 @@ from shardwright.app.reconcile.reporter import Reporter
 from shardwright.app.reconcile.unattended import Deployed
 from shardwright.errors import ApplyError
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.reconciler_status import before_removal, note_chart, require_status
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records.reconciler_status import (
+    before_removal,
+    note_chart,
+    require_status,
+)
 from shardwright.platforms.kubernetes.pods import PodState
 
 STATUS = "/api/v1/namespaces/pods/configmaps/cache-status"

@@ -7,8 +7,8 @@ from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
 
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.renamed_release import refuse_renamed
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.rollout.renamed_release import refuse_renamed
 
 SPACE = "/api/v1/namespaces/pods"
 

@@ -18,7 +18,7 @@ from shardwright.app.reconcile.node_watch import NodeWatch
 from shardwright.app.request import Request
 from shardwright.app.session import Session
 from shardwright.model.run import Command
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.spec.load import loads
 

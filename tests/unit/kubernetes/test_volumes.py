@@ -6,14 +6,14 @@ from dataclasses import replace
 import pytest
 from tests.unit.kubernetes.test_clusters import POD, environment
 
-from shardwright.platforms.kubernetes.control.volumes import changed_claims, larger_claims
+from shardwright.platforms.kubernetes.control.storage.volumes import changed_claims, larger_claims
 from shardwright.platforms.kubernetes.disk_pod import disk_set
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
 from shardwright.platforms.kubernetes.ownership import MARK
 from shardwright.platforms.kubernetes.pods import pod_state
 from shardwright.platforms.kubernetes.terminating_claims import replacement_hazards
 from shardwright.rendering import render
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import read_yaml
 
 OWNER = "pods/cache-shard-1-0"
 

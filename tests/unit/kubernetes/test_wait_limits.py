@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from tests.kit.fake_cluster.clock import VirtualClock
 
-from shardwright.app import recovery
+from shardwright.app.data_safety import recovery
 from shardwright.app.kubernetes.disks import Volumes
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.disk import Disk, Position
@@ -17,11 +17,11 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.replication.recovery import recover
 from shardwright.modes.replication.survey import ShardSurvey, member_at
-from shardwright.platforms.kubernetes.control.disk_pods import DiskPods, end_disk_pods
-from shardwright.platforms.kubernetes.control.readiness import Readiness
-from shardwright.platforms.kubernetes.control.try_modules import _await_result
-from shardwright.platforms.kubernetes.control.volumes import GONE_LIMIT, release_set
-from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods
+from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
+from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods
+from shardwright.platforms.kubernetes.control.rollout.try_modules import _await_result
+from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import GONE_LIMIT, release_set
 from shardwright.platforms.kubernetes.ownership import MARK
 
 SPEC = SimpleNamespace(name="cache")

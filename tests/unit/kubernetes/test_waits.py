@@ -11,10 +11,10 @@ from tests.kit.kubernetes.api_server import api_server
 
 from shardwright.errors import ShardwrightError
 from shardwright.model.progress import no_progress
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.readiness import Readiness
-from shardwright.platforms.kubernetes.control.refresh_files import refresh_files
-from shardwright.platforms.kubernetes.control.watch_pods import PodWait
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
+from shardwright.platforms.kubernetes.control.pods.refresh_files import refresh_files
+from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
 from shardwright.platforms.kubernetes.pods import PodState
 
 SPACE = "/api/v1/namespaces/pods"

@@ -9,7 +9,7 @@ from tests.unit.report.test_hints import PROSE, refusal
 from shardwright.errors import Problem, SpecError
 from shardwright.frontends.cli import main
 from shardwright.model.option_words import HELM_PHRASES, for_environment, for_helm, for_reconciler
-from shardwright.spec.json_schema import section_fields
+from shardwright.spec.schema.json_schema import section_fields
 
 REACHED = re.compile(
     r"(platforms/kubernetes|modes|server|spec|engines|model)/|app/(kubernetes|reconcile)/"

@@ -12,9 +12,9 @@ import click
 import pytest
 from tests.unit.report.printed_texts import ROOT, Text, commands, texts
 
-from shardwright.app.options import OPTIONS
+from shardwright.app.options.run_options import CONSENTS
+from shardwright.app.options.table import OPTIONS
 from shardwright.app.project.documentation import page
-from shardwright.app.run_options import CONSENTS
 from shardwright.errors import Problem, SpecError
 from shardwright.frontends.cli import main
 from shardwright.report.codes import catalogue

@@ -27,7 +27,11 @@ from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import Command, RunRecord, Verdict
 from shardwright.model.secret import Secret
-from shardwright.platforms.kubernetes.control.reconciler_status import ReconcilerStatus, write_event, write_status
+from shardwright.platforms.kubernetes.control.records.reconciler_status import (
+    ReconcilerStatus,
+    write_event,
+    write_status,
+)
 from shardwright.report import ledger, terminal
 from shardwright.report.files import write_reports
 from shardwright.report.output import json_text, shown

@@ -12,9 +12,9 @@ from shardwright.app.environment import Environment
 from shardwright.model.drill import DrillKind, DrillTarget
 from shardwright.modes.sentinel.state import State
 from shardwright.platforms.hosts.control.host_fault import STRIKE, drill_script
-from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ServiceManager
+from shardwright.spec.writing.adopted_text import adopted_text
 
 SETTINGS = {"port": "6379", "appendonly": "yes", "appendfsync": "everysec", "save": ""}
 

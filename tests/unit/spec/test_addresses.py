@@ -5,7 +5,7 @@ import socket
 import pytest
 from cryptography import x509
 
-from shardwright.app.connect import client_urls
+from shardwright.app.clients.connect import client_urls
 from shardwright.app.environment import read
 from shardwright.app.project.init import NewEnvironment, init
 from shardwright.errors import SpecError

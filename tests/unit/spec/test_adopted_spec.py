@@ -29,9 +29,9 @@ from shardwright.modes.cluster.observation import Observation
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.state import SentinelView, ServerView, State, Watch
 from shardwright.server.accounts import users_of
-from shardwright.spec.adopted_text import adopted_text
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec, Persistence
+from shardwright.spec.writing.adopted_text import adopted_text
 
 AS_SERVERS_HAVE_IT = {"cluster-allow-replica-migration": "yes"}
 """Written always: where a spec does not say it, replicas may not move by themselves."""

@@ -13,7 +13,7 @@ from tests.kit.examples import examples
 from shardwright.app.environment import topology_of
 from shardwright.errors import SpecError
 from shardwright.spec.load import loads
-from shardwright.spec.schema import SpecSection
+from shardwright.spec.schema.document import SpecSection
 
 HERE = Path(__file__).parent
 FULL, MINIMAL = ((HERE / name).read_text() for name in ("full.yml", "minimal.yml"))

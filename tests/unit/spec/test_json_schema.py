@@ -8,8 +8,8 @@ from typing import Any
 import jsonschema
 import pytest
 
-from shardwright.spec.json_schema import json_schema
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.schema.json_schema import json_schema
+from shardwright.spec.text.yaml_lines import read_yaml
 
 ROOT = Path(__file__).resolve().parents[3]
 FILES = [*ROOT.glob("inventories/*/cluster.yml"), *Path(__file__).parent.glob("*.yml")]

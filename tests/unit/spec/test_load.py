@@ -26,8 +26,8 @@ from shardwright.spec.model import (
     Ssh,
     Transport,
 )
-from shardwright.spec.mounts import MountSpec
-from shardwright.spec.yaml_lines import MAX_BYTES
+from shardwright.spec.model.mounts import MountSpec
+from shardwright.spec.text.yaml_lines import MAX_BYTES
 
 HERE = Path(__file__).parent
 REPOSITORY = HERE.parents[2]

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from shardwright.spec.kubernetes_scaffold import write_kubernetes_environment
 from shardwright.spec.load import load, loads
+from shardwright.spec.writing.kubernetes_scaffold import write_kubernetes_environment
 
 HOSTS = """\
 name: a

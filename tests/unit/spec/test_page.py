@@ -8,30 +8,30 @@ from pathlib import Path
 import pytest
 from pydantic import BaseModel
 
-from shardwright.spec import schema
 from shardwright.spec.load import loads
+from shardwright.spec.schema import document
 
 PAGE = (Path(__file__).parents[3] / "docs" / "spec.md").read_text("utf-8")
 TABLES = {
     "Fields": {
-        "": schema.SpecSection,
-        "engine.": schema.EngineSection,
-        "persistence.": schema.PersistenceSection,
-        "security.": schema.SecuritySection,
-        "tls.": schema.TlsSection,
-        "exporter.": schema.ExporterSection,
-        "haproxy.": schema.HaproxySection,
-        "firewall.": schema.FirewallSection,
-        "paths.": schema.PathsSection,
+        "": document.SpecSection,
+        "engine.": document.EngineSection,
+        "persistence.": document.PersistenceSection,
+        "security.": document.SecuritySection,
+        "tls.": document.TlsSection,
+        "exporter.": document.ExporterSection,
+        "haproxy.": document.HaproxySection,
+        "firewall.": document.FirewallSection,
+        "paths.": document.PathsSection,
     },
-    "hosts[]": {"": schema.HostSection},
-    "hosts from an inventory": {"": schema.InventorySection},
-    "ssh": {"": schema.SshSection},
-    "storage[]": {"": schema.StorageSection},
-    "mounts[]": {"": schema.MountSection},
-    "backup": {"": schema.BackupSection},
-    "sentinel": {"": schema.SentinelSection},
-    "kubernetes": {"": schema.KubernetesSection, "storage.": schema.VolumeSection},
+    "hosts[]": {"": document.HostSection},
+    "hosts from an inventory": {"": document.InventorySection},
+    "ssh": {"": document.SshSection},
+    "storage[]": {"": document.StorageSection},
+    "mounts[]": {"": document.MountSection},
+    "backup": {"": document.BackupSection},
+    "sentinel": {"": document.SentinelSection},
+    "kubernetes": {"": document.KubernetesSection, "storage.": document.VolumeSection},
 }
 
 

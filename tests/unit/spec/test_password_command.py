@@ -13,8 +13,8 @@ from tests.kit.waiting import wait_for
 
 from shardwright.errors import SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec import password_command
 from shardwright.spec.load import loads
+from shardwright.spec.local_files import password_command
 
 MINIMAL = (Path(__file__).parent / "minimal.yml").read_text()
 PASSWORD = "correct $horse `battery` staple"

@@ -10,8 +10,9 @@ import pytest
 from shardwright.app.adopt.cluster import PasswordSource
 from shardwright.errors import SpecError
 from shardwright.model.secret import Secret
-from shardwright.spec import checks, yaml_lines
+from shardwright.spec.checks import hosts as host_checks
 from shardwright.spec.load import load, loads
+from shardwright.spec.text import yaml_lines
 
 HERE = Path(__file__).parent
 MINIMAL = (HERE / "minimal.yml").read_text()
@@ -159,7 +160,7 @@ def test_a_password_that_may_be_deployed_stays_the_same_and_gets_a_warning(tmp_p
 
 def test_the_page_states_the_limits():
     page = (HERE.parents[2] / "docs/spec.md").read_text().partition("## Limits")[2]
-    counts = (yaml_lines.MAX_VALUES, yaml_lines.MAX_OTHER_VALUES, yaml_lines.MAX_DEPTH, checks.MAX_WRONG_SETTINGS)
+    counts = (yaml_lines.MAX_VALUES, yaml_lines.MAX_OTHER_VALUES, yaml_lines.MAX_DEPTH, host_checks.MAX_WRONG_SETTINGS)
     for count in (*counts, *yaml_lines.MAX_ENTRIES.values(), yaml_lines.MAX_BYTES, yaml_lines.MAX_CHARACTERS):
         assert f" {count:,}" in page
 

@@ -11,7 +11,7 @@ import yaml as pyyaml
 from shardwright.errors import SpecError
 from shardwright.spec.load import load
 from shardwright.spec.model import Domain, Product
-from shardwright.spec.scaffold import write_environment
+from shardwright.spec.writing.scaffold import write_environment
 
 ENV = {"SHARDWRIGHT_PASSWORD": "correct horse battery staple"}
 THREE_ZONES = [f"10.0.0.{n}@{'abc'[n % 3]}" for n in range(1, 7)]

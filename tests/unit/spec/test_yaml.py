@@ -9,7 +9,7 @@ import yaml as pyyaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from shardwright.spec.yaml_lines import MAX_DEPTH, Document, path_text, read_yaml
+from shardwright.spec.text.yaml_lines import MAX_DEPTH, Document, path_text, read_yaml
 
 SECRET = "hunter2hunter2"
 

@@ -4,7 +4,7 @@ A spec can't describe every cluster. Then the adoption is refused, with all reas
 because the first apply would force the approximation on live data. Doubts that risk no data are findings, such as
 settings that differ between nodes, or two members of a shard on one host.
 
-`modes.cluster.control.discover` asks the cluster, and `spec.adopted_text` writes the spec as text.
+`modes.cluster.control.observation.discover` asks the cluster, and `adopted_text` writes the spec as text.
 """
 
 from __future__ import annotations

@@ -31,13 +31,13 @@ from shardwright.model.secret import Secret
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count
 from shardwright.platforms.hosts.platform import HostsPlatform
-from shardwright.spec.addresses import PLACEHOLDERS
-from shardwright.spec.adopted_text import adopted_text
+from shardwright.spec.checks.addresses import PLACEHOLDERS
+from shardwright.spec.checks.security import MAX_FILE, ask_for, password_line
+from shardwright.spec.local_files.regular_files import read_regular
 from shardwright.spec.model import ClusterSpec, Domain, Mode
-from shardwright.spec.names import LOCAL
-from shardwright.spec.regular_files import read_regular
-from shardwright.spec.scaffold import refuse_existing
-from shardwright.spec.security import MAX_FILE, ask_for, password_line
+from shardwright.spec.values.names import LOCAL
+from shardwright.spec.writing.adopted_text import adopted_text
+from shardwright.spec.writing.scaffold import refuse_existing
 
 _POD = re.compile(r"([^.]*)\.(svc|pod)(\.|$)")
 

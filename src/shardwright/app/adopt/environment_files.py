@@ -12,7 +12,7 @@ from shardwright.errors import PlanError, SpecError
 from shardwright.model.secret import Secret
 from shardwright.spec.load import loads
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.scaffold import write_pair
+from shardwright.spec.writing.scaffold import write_pair
 
 Files = Mapping[str, Secret]
 """The content of the files that cluster.yml names, by their paths from its directory."""

@@ -19,7 +19,7 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Silence
-from shardwright.modes.cluster.control.discover import discover
+from shardwright.modes.cluster.control.observation.discover import discover
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.modes.sentinel.control.discover import discover as discover_sentinels
 from shardwright.ports import Answer

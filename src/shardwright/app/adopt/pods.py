@@ -26,13 +26,13 @@ from shardwright.model.login import Login
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
 from shardwright.modes.cluster.placement import OWN_DEFAULTS
-from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.control.kubeconfig import login
-from shardwright.platforms.kubernetes.control.look_pods import none_to_adopt, read_adopted
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.pods.look_pods import none_to_adopt, read_adopted
 from shardwright.platforms.kubernetes.pods import server_container
-from shardwright.spec.adopted_text import adopted_pods_text
-from shardwright.spec.scaffold import refuse_existing
+from shardwright.spec.writing.adopted_text import adopted_pods_text
+from shardwright.spec.writing.scaffold import refuse_existing
 
 _ABOUT_HOSTS = ("adopt-hosts-not-managed", "adopt-members-together", "adopt-slots-uneven")
 """Findings that do not apply to a cluster whose data moves to new pods."""

@@ -22,9 +22,9 @@ from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import OWN_DEFAULTS
 from shardwright.modes.settings.adopt_settings import adopted_settings, port_refusals
 from shardwright.server.replies import printable
-from shardwright.spec.addresses import PLACEHOLDERS
+from shardwright.spec.checks.addresses import PLACEHOLDERS
+from shardwright.spec.checks.sentinel import PORT_DISTANCE
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec, Mode, Security, SentinelSpec
-from shardwright.spec.sentinel import PORT_DISTANCE
 
 
 def sentinel_spec(

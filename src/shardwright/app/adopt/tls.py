@@ -25,7 +25,7 @@ from shardwright.server.certificates import current_time, fingerprint, served_fa
 from shardwright.server.pem import decode, public_part
 from shardwright.server.replies import printable
 from shardwright.spec.model import ClusterSpec, HostSpec
-from shardwright.spec.tls_model import AuthClients, Tls
+from shardwright.spec.model.tls import AuthClients, Tls
 
 CERTIFICATES = "certs"
 """The directory of the hosts' certificates and keys, beside cluster.yml."""

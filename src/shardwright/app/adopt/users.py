@@ -25,7 +25,7 @@ from shardwright.model.secret import Secret
 from shardwright.model.wording import listed
 from shardwright.server.accounts import User, hash_of
 from shardwright.server.replies import printable
-from shardwright.spec.users import is_user_name
+from shardwright.spec.checks.users import is_user_name
 
 SECRETS = "secrets"
 """The directory of the files, beside cluster.yml."""

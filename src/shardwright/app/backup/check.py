@@ -18,7 +18,7 @@ from shardwright.model.progress import Progress, reporting
 from shardwright.model.server_modules import Module
 from shardwright.model.wording import count
 from shardwright.ports import Transport
-from shardwright.spec.file_access import ACCESS_HINT, denial
+from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
 
 
 def check_backup(source: SetReader, progress: Progress, server: Path | None = None, modules: Sequence[str] = ()) -> int:

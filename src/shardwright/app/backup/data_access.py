@@ -24,7 +24,7 @@ from shardwright.ports import Transport
 from shardwright.server.commands import RESTORING
 from shardwright.server.load import ServerLoad
 from shardwright.server.replies import printable, text_of
-from shardwright.spec.quantity import bytes_of_quantity
+from shardwright.spec.values.quantity import bytes_of_quantity
 
 MARKER_SLOT_KEYS = 100_000
 """How many keys of the marker's slot are searched: all of them, in a cluster of up to a billion keys."""

@@ -93,7 +93,9 @@ def image_engine(session: Session) -> Path | None:
     """In a pod of the chart, fetch the server of the servers' image for this session. Warns if that fails."""
     if not in_chart_pod(session):
         return None
-    from shardwright.platforms.kubernetes.control.image_engine import fetch_engine  # hosts don't need these imports
+    from shardwright.platforms.kubernetes.control.images.image_engine import (
+        fetch_engine,  # hosts don't need these imports
+    )
     from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
     from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 

@@ -20,7 +20,7 @@ from shardwright.platforms.platform import Platform
 from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
-    from shardwright.platforms.kubernetes.control.api import Api
+    from shardwright.platforms.kubernetes.control.client.api import Api
 
 CA_VARIABLE = "SHARDWRIGHT_KUBERNETES_CA"
 """Gives the content of `ROOT_CA` to the pod of a drill, which has no login for the API server."""
@@ -50,8 +50,8 @@ def owner_without_session(environment: Environment) -> Owner:
         return _on_hosts(environment)
     if authority := os.environ.get(CA_VARIABLE):
         return Owner(name, namespace=pods.namespace, kubernetes=_digest(authority))
-    from shardwright.platforms.kubernetes.control.api import Api  # hosts don't need its imports
-    from shardwright.platforms.kubernetes.control.kubeconfig import login
+    from shardwright.platforms.kubernetes.control.client.api import Api  # hosts don't need its imports
+    from shardwright.platforms.kubernetes.control.client.kubeconfig import login
 
     log_in = partial(login, pods.kubeconfig, pods.context)
     with suppress(ShardwrightError), closing(Api(log_in, pods.namespace, RealClock())) as api:
@@ -60,7 +60,7 @@ def owner_without_session(environment: Environment) -> Owner:
 
 
 def _in_pods(name: str, api: Api) -> Owner:
-    from shardwright.platforms.kubernetes.control.api import if_allowed  # hosts don't need its imports
+    from shardwright.platforms.kubernetes.control.client.api import if_allowed  # hosts don't need its imports
 
     config_map = if_allowed(partial(api.get, "ConfigMap", ROOT_CA)) or {}
     fields = config_map.get("data") or {}

@@ -12,15 +12,15 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from shardwright.app.backup.freshness import observe
 from shardwright.app.backup.owner import owner_without_session
-from shardwright.app.backup.recovery import observe
 from shardwright.app.environment import Environment, read
-from shardwright.backups.recovery import RecoveryState, metrics
+from shardwright.backups.freshness import Freshness, metrics
 from shardwright.errors import ApplyError, PlanError
 from shardwright.rendering import render
 from shardwright.report.files import write_atomically
-from shardwright.spec.backup_schedule import BackupSchedule, Period
-from shardwright.spec.policy_model import pod_security
+from shardwright.spec.model.backup_schedule import BackupSchedule, Period
+from shardwright.spec.model.policies import pod_security
 
 DRILL_DELAY = 30
 """Minutes from the start of a backup to the start of a drill."""
@@ -128,7 +128,7 @@ def cron_job_files(environment: Environment, image: str) -> dict[str, str]:
     }
 
 
-def state_and_metrics(environment: Environment) -> tuple[RecoveryState, str]:
+def state_and_metrics(environment: Environment) -> tuple[Freshness, str]:
     """Return what the place of the backups holds; and that as metrics, in the text format of Prometheus.
 
     Raises:

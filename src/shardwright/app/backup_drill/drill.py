@@ -17,10 +17,10 @@ from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.backup.chosen_set import chosen_set
+from shardwright.app.backup.freshness import recorded_drill
 from shardwright.app.backup.loaded_sets import note_loaded
 from shardwright.app.backup.local_engine import engine_of_program, local_engine, local_modules
 from shardwright.app.backup.owner import owner_without_session
-from shardwright.app.backup.recovery import recorded_drill
 from shardwright.app.backup_drill.fit import RebuildForecast, forecast_rebuild
 from shardwright.app.environment import Environment
 from shardwright.app.request import Request
@@ -50,7 +50,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.model.secret import Secret
 from shardwright.model.shard_state import ShardState
 from shardwright.model.wording import count, duration
-from shardwright.modes.cluster.control.databases import DatabaseTransport
+from shardwright.modes.cluster.control.observation.databases import DatabaseTransport
 from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.ports import Transport

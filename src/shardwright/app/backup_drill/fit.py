@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from shardwright.app.data_safety.unfinished_restore import closed
 from shardwright.app.restore.keys import require_room
 from shardwright.app.restore.planned_servers import planned_rooms, planned_shards, planned_targets
 from shardwright.app.restore.preflight import refuse, require_fit, require_indexes
 from shardwright.app.restore.seed_boot import memory_obstacle, obstacle, way
 from shardwright.app.session import Session
-from shardwright.app.unfinished_restore import closed
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_trial import copy_refusals
 from shardwright.backups.restore_target import RestoreTarget

@@ -20,7 +20,7 @@ from shardwright.model.endpoint import Endpoint, host_port
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
-from shardwright.modes.cluster.control.observe import read_view
+from shardwright.modes.cluster.control.observation.observe import read_view
 from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.parsing import look_commands
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance

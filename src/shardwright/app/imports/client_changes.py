@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from shardwright.app.connect import client_urls
+from shardwright.app.clients.connect import client_urls
 from shardwright.app.environment import Environment
 from shardwright.imports.control.source_shards import SourceShards
 from shardwright.model.option_words import ENVIRONMENT

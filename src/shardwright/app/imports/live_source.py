@@ -20,8 +20,8 @@ from shardwright.model.endpoint import Endpoint
 from shardwright.model.login import Login
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.secret import Secret
-from shardwright.spec.regular_files import read_regular
-from shardwright.spec.security import MAX_FILE, password_line
+from shardwright.spec.checks.security import MAX_FILE, password_line
+from shardwright.spec.local_files.regular_files import read_regular
 
 
 @contextmanager

@@ -7,8 +7,8 @@ from contextlib import closing, contextmanager
 from functools import partial
 
 from shardwright.app.backup.data_access import connect, finish_restore, unfinished_restore
+from shardwright.app.data_safety.saved_data import sync_append_only_files
 from shardwright.app.restore.keys import read_rooms
-from shardwright.app.saved_data import sync_append_only_files
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.imports.control.target import Target

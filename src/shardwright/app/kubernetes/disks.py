@@ -19,23 +19,23 @@ from shardwright.model.disk import Disk
 from shardwright.model.progress import PhaseProgress, reporting
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count
-from shardwright.platforms.kubernetes.control.api import Object, if_allowed
-from shardwright.platforms.kubernetes.control.disk_pods import DiskPods, end_disk_pods
-from shardwright.platforms.kubernetes.control.label_nodes import node_labels
-from shardwright.platforms.kubernetes.control.lost_nodes import lost_members
+from shardwright.platforms.kubernetes.control.client.api import Object, if_allowed
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client.rights import may_exec
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_members
+from shardwright.platforms.kubernetes.control.nodes.label_nodes import node_labels
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams
-from shardwright.platforms.kubernetes.control.rights import may_exec
-from shardwright.platforms.kubernetes.control.unreached_data import pods_with_data, silent_pods
-from shardwright.platforms.kubernetes.control.volumes import read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.storage.disk_pods import DiskPods, end_disk_pods
+from shardwright.platforms.kubernetes.control.storage.unreached_data import pods_with_data, silent_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.disk_pod import MarkVerb, data_directory, volume_script
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.survey_script import CHECK_SECONDS, DiskVerb
 from shardwright.server.disk_facts import parse_disk
 from shardwright.server.replies import printable
-from shardwright.spec.kubernetes import node_label
+from shardwright.spec.checks.kubernetes import node_label
 from shardwright.waiting import Wait
 
 CONNECT_SECONDS = 10.0

@@ -11,10 +11,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
+from shardwright.app.data_safety.recovery import survey
 from shardwright.app.executor import execute
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.kubernetes.respread import Respread
-from shardwright.app.recovery import survey
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.consent import missing_consent
@@ -24,14 +24,14 @@ from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.modes.replication.lost_copies import Verdict, judge_loss, judge_retirement
 from shardwright.modes.replication.recovery import Recovery
-from shardwright.platforms.kubernetes.control.api import Object
-from shardwright.platforms.kubernetes.control.displaced import mark_displaced
-from shardwright.platforms.kubernetes.control.give_up_volume import gets_new_volume, give_up_volume
-from shardwright.platforms.kubernetes.control.label_nodes import read_nodes
-from shardwright.platforms.kubernetes.control.link_note import link_age
-from shardwright.platforms.kubernetes.control.lost_nodes import LostMember, fence, missing_fence, release_text
+from shardwright.platforms.kubernetes.control.client.api import Object
+from shardwright.platforms.kubernetes.control.failures.displaced import mark_displaced
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import LostMember, fence, missing_fence, release_text
+from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.link_note import link_age
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.storage.give_up_volume import gets_new_volume, give_up_volume
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import free_nodes
 from shardwright.waiting import Wait

@@ -15,11 +15,11 @@ from shardwright.app.environment import Environment
 from shardwright.errors import PlanError
 from shardwright.model.placement import PlaceForecast
 from shardwright.platforms.hosts.control.connections import Connections
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.label_nodes import Labels, label_nodes, node_labels
-from shardwright.platforms.kubernetes.control.lost_nodes import lost_nodes
-from shardwright.platforms.kubernetes.control.make_directories import make_directories, missing_directories
-from shardwright.platforms.kubernetes.control.prepare_nodes import forecast_nodes, prepare_nodes
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
+from shardwright.platforms.kubernetes.control.nodes.label_nodes import Labels, label_nodes, node_labels
+from shardwright.platforms.kubernetes.control.nodes.make_directories import make_directories, missing_directories
+from shardwright.platforms.kubernetes.control.nodes.prepare_nodes import forecast_nodes, prepare_nodes
 from shardwright.platforms.kubernetes.manifests import HOST_LABEL, pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.ports import Shell
@@ -32,7 +32,7 @@ def with_engine_image(environment: Environment) -> tuple[Environment, NodeImage 
     kube = pods_of(spec)
     if kube.image:
         return environment, None
-    from shardwright.app.engine_image import node_image  # slow to import
+    from shardwright.app.kubernetes.engine_image import node_image  # slow to import
 
     bundle = Path(spec.engine.bundle) if spec.engine.bundle else None
     image = node_image((bundle, *map(Path, kube.bundles)))

@@ -17,20 +17,20 @@ from shardwright.model.process import Needs
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Severity
 from shardwright.parallel import run_parallel
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.apply_manifests import ObjectChange
-from shardwright.platforms.kubernetes.control.outer_services import (
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.network.outer_services import (
     OuterAddresses,
     await_outer_addresses,
     read_outer_addresses,
     surplus_services,
 )
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
+from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
 from shardwright.platforms.kubernetes.expose import expose_of, exposed, outer_service, placed, with_addresses
 from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
 from shardwright.ports import Clock
-from shardwright.spec.expose_model import Expose, OuterAddress, ServiceType
 from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model.expose import Expose, OuterAddress, ServiceType
 from shardwright.waiting import Wait
 
 CONNECT_SECONDS = 3.0

@@ -23,12 +23,12 @@ from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, ReplyError, Silence
 from shardwright.model.wording import count
 from shardwright.modes.cluster.control.canary_keys import key_for_slots
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.expose import expose_of, outer_service, placed
 from shardwright.ports import Answer
 from shardwright.server.error_replies import RefusalReason, owner_of, reason_of
 from shardwright.server.replies import parse_fields, text_of
-from shardwright.spec.expose_model import Expose, OuterAddress, ServiceType
+from shardwright.spec.model.expose import Expose, OuterAddress, ServiceType
 from shardwright.waiting import Wait
 
 PATIENCE = 20.0

@@ -12,11 +12,11 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.model.wording import count, listed
 from shardwright.modes.settings.server_configuration import STOP_SECONDS
-from shardwright.platforms.kubernetes.control.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.pod_ends import PodEnds
-from shardwright.platforms.kubernetes.control.stopped_sets import SetState, read_sets, release, scale
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
+from shardwright.platforms.kubernetes.control.pods.pod_ends import PodEnds
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.rollout.stopped_sets import SetState, read_sets, release, scale
 from shardwright.platforms.kubernetes.manifests import pods_of, wanted_members
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.waiting import Wait

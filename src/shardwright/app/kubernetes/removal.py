@@ -14,9 +14,9 @@ from shardwright.model.plan import Hazard, Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.reconciler_status import before_removal
-from shardwright.platforms.kubernetes.control.volumes import read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.reconciler_status import before_removal
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.terminating_claims import claim_losses
 from shardwright.waiting import Wait

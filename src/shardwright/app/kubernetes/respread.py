@@ -11,26 +11,26 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from shardwright.app import recovery
+from shardwright.app.data_safety import recovery
 from shardwright.app.job import Job, PlatformStep
 from shardwright.app.session import Session
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress, reporting
-from shardwright.platforms.kubernetes.control.api import Object, if_allowed
-from shardwright.platforms.kubernetes.control.displaced import displaced, unmark_displaced
-from shardwright.platforms.kubernetes.control.give_up_volume import give_up_volume
-from shardwright.platforms.kubernetes.control.label_nodes import read_nodes
-from shardwright.platforms.kubernetes.control.lost_nodes import read_volume
+from shardwright.platforms.kubernetes.control.client.api import Object, if_allowed
+from shardwright.platforms.kubernetes.control.failures.displaced import displaced, unmark_displaced
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import read_volume
+from shardwright.platforms.kubernetes.control.nodes.label_nodes import read_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.spread_record import (
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.spread_record import (
     is_crowded,
     note_spread,
     pods_per_node,
     read_spread,
     write_spread,
 )
-from shardwright.platforms.kubernetes.control.volumes import mark_claims, read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.storage.give_up_volume import give_up_volume
+from shardwright.platforms.kubernetes.control.storage.volumes import mark_claims, read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.node_fit import accepts, can_mount, free_nodes, is_cordoned, name_of, only_node
 from shardwright.platforms.kubernetes.pod_names import declared_seats

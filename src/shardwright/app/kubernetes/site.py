@@ -31,17 +31,22 @@ from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.kubeconfig import login
-from shardwright.platforms.kubernetes.control.lost_nodes import lost_nodes
-from shardwright.platforms.kubernetes.control.password_record import with_rotations
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform, Rollout
-from shardwright.platforms.kubernetes.control.restores import claims_of_pods, is_closed, read_records, write_record
-from shardwright.platforms.kubernetes.control.secrets import secret_fields
-from shardwright.platforms.kubernetes.control.stored_ca import ca_secret, read_ca
-from shardwright.platforms.kubernetes.control.unreached_data import pods_with_data, silent_pods
-from shardwright.platforms.kubernetes.control.volumes import has_new_volume, read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.records.password_record import with_rotations
+from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
+from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
+from shardwright.platforms.kubernetes.control.storage.restores import (
+    claims_of_pods,
+    is_closed,
+    read_records,
+    write_record,
+)
+from shardwright.platforms.kubernetes.control.storage.unreached_data import pods_with_data, silent_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import has_new_volume, read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.platforms.kubernetes.nodes import NodeImage
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name

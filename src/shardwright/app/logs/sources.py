@@ -8,8 +8,8 @@ from dataclasses import replace
 from functools import partial
 
 from shardwright.adapters.clock import RealClock
-from shardwright.app.chosen_seats import choose
 from shardwright.app.environment import Environment
+from shardwright.app.options.chosen_seats import choose
 from shardwright.model.process import SERVER, Process, beside
 from shardwright.model.seat import Seat
 from shardwright.ports import Logs
@@ -63,10 +63,10 @@ def _on_hosts(environment: Environment, names: Sequence[str]) -> Iterator[list[L
 
 @contextmanager
 def _in_pods(environment: Environment, kube: KubernetesSpec, names: Sequence[str]) -> Iterator[list[Logs]]:
-    from shardwright.platforms.kubernetes.control.api import Api
-    from shardwright.platforms.kubernetes.control.container_logs import ContainerLogs
-    from shardwright.platforms.kubernetes.control.kubeconfig import login
+    from shardwright.platforms.kubernetes.control.client.api import Api
+    from shardwright.platforms.kubernetes.control.client.kubeconfig import login
     from shardwright.platforms.kubernetes.control.own_objects import read_objects
+    from shardwright.platforms.kubernetes.control.pods.container_logs import ContainerLogs
     from shardwright.platforms.kubernetes.pods import pod_state
 
     declared = environment.mode.processes

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
-from shardwright.app.chosen_seats import choose
+from shardwright.app.health.proof import prove
+from shardwright.app.options.chosen_seats import choose
 from shardwright.app.preview import Preview
-from shardwright.app.proof import prove
 from shardwright.app.session import Session
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.consent import missing_consent

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from shardwright.app import recovery
+from shardwright.app.data_safety import recovery
+from shardwright.app.data_safety.unfinished_restore import unfinished_findings
 from shardwright.app.executor import execute
+from shardwright.app.health.proof import prove
 from shardwright.app.job import Job, PlatformStep
-from shardwright.app.proof import prove
 from shardwright.app.session import Session
 from shardwright.app.site import Power
-from shardwright.app.unfinished_restore import unfinished_findings
 from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress

@@ -9,8 +9,8 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
-from shardwright.spec.file_access import ACCESS_HINT, denial
-from shardwright.spec.names import nearest
+from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
+from shardwright.spec.values.names import nearest
 
 PLACE = Path("inventories")
 USUAL = "local"

@@ -15,10 +15,10 @@ from shardwright.adapters.dns import look_up
 from shardwright.app.project.files import KeptFile, kept_files, write_project
 from shardwright.app.project.find_environment import PLACE
 from shardwright.platforms.hosts.bundle.lookup import ENGINE
-from shardwright.spec.kubernetes_scaffold import write_kubernetes_environment
+from shardwright.spec.checks.security import ask_for
 from shardwright.spec.model import Mode, Platform
-from shardwright.spec.scaffold import VARIABLE, FoundHost, write_environment
-from shardwright.spec.security import ask_for
+from shardwright.spec.writing.kubernetes_scaffold import write_kubernetes_environment
+from shardwright.spec.writing.scaffold import VARIABLE, FoundHost, write_environment
 
 _INVENTORY = """\
 # The hosts of cluster.yml, as an inventory for Ansible. See: shardwright explain ansible

@@ -16,12 +16,12 @@ from contextlib import suppress
 from importlib import metadata
 from pathlib import Path
 
-from shardwright.app.engine_image import BuiltImage, write_archive
+from shardwright.app.kubernetes.engine_image import BuiltImage, write_archive
 from shardwright.app.project import installed_files
 from shardwright.app.project.installed_files import PACKAGES, PYTHON, Files, entries_of
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.bundled_image import REGISTRY, USER
-from shardwright.platforms.kubernetes.control.image_libraries import needed, surroundings
+from shardwright.platforms.kubernetes.control.images.image_libraries import needed, surroundings
 from shardwright.platforms.kubernetes.oci_archive import ARCHITECTURES, Entry, layer, stacked
 
 CERTIFICATES = "etc/ssl/certs/ca-certificates.crt"

@@ -9,12 +9,12 @@ from functools import partial
 
 from shardwright.app.environment import Environment
 from shardwright.app.executor import execute
+from shardwright.app.health.verify import verify
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.reboot.host_machine import HostMachine
 from shardwright.app.reboot.resume import Task, earlier_turns
 from shardwright.app.reboot.rolling import RollingReboot
 from shardwright.app.session import Session
-from shardwright.app.verify import verify
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.progress import no_progress
 from shardwright.model.reboot import BootState, Turn

@@ -10,7 +10,7 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from shardwright.app.run_options import read_consents
+from shardwright.app.options.run_options import read_consents
 from shardwright.errors import Problem, SpecError
 from shardwright.model.option_words import STANDING
 

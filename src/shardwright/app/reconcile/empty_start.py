@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from shardwright.app.missing_keys import newest_record
+from shardwright.app.data_safety.missing_keys import newest_record
 from shardwright.app.session import Session
 from shardwright.model.consent import missing_consent
 from shardwright.model.disk import Disk
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
-from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.control.volumes import read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.spec.model import Mode
 

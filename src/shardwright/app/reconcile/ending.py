@@ -11,7 +11,7 @@ from shardwright.errors import PlanError, ShardwrightError, SpecError
 from shardwright.model.option_words import Wording
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wording import count, listed
-from shardwright.platforms.kubernetes.control.reconciler_status import ReconcilePhase
+from shardwright.platforms.kubernetes.control.records.reconciler_status import ReconcilePhase
 
 NAMED_ERRORS = 5
 RISKS = ("host-loss-fatal", "rack-loss-fatal", "zone-loss-fatal", "no-failover", "writes-without-replica")

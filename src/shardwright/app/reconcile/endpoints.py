@@ -12,7 +12,7 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control.reconciler_status import ReconcilePhase
+from shardwright.platforms.kubernetes.control.records.reconciler_status import ReconcilePhase
 
 STUCK_AFTER = 1_800.0
 """Seconds without a sign of life after which a thread counts as stuck. No single wait of a deploy is that long."""

@@ -13,12 +13,12 @@ from shardwright.app.environment import Environment, read
 from shardwright.app.reconcile.password_changes import KEEP, PasswordChanges
 from shardwright.errors import PlanError, Problem, SpecError
 from shardwright.model.auth_state import DEFAULT
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.secrets import secret_fields
-from shardwright.spec.file_access import may_exist
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
+from shardwright.spec.local_files.file_access import may_exist
 from shardwright.spec.model import KubernetesSpec
-from shardwright.spec.spec_text import spec_text
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.text.spec_text import spec_text
+from shardwright.spec.text.yaml_lines import read_yaml
 
 
 @dataclass(frozen=True, slots=True)

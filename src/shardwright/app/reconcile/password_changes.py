@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 
 from shardwright.adapters import run_metadata
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.password_record import (
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records.password_record import (
     PasswordRecord,
     deployed_users,
     read_password_record,

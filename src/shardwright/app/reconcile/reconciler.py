@@ -34,16 +34,16 @@ from shardwright.app.reconcile.unattended import Deployed, Postponed, deploy_una
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import CHART_MOUNT
 from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.kubeconfig import login
-from shardwright.platforms.kubernetes.control.reconciler_status import (
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     ReconcilePhase,
     note_chart,
     require_status,
 )
-from shardwright.platforms.kubernetes.control.renamed_release import note_release, refuse_renamed
-from shardwright.platforms.kubernetes.control.stored_ca import store_new_ca
-from shardwright.platforms.kubernetes.control.volumes import read_claims
+from shardwright.platforms.kubernetes.control.records.stored_ca import store_new_ca
+from shardwright.platforms.kubernetes.control.rollout.renamed_release import note_release, refuse_renamed
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.ports import Clock
 
 READ_EVERY = 5.0

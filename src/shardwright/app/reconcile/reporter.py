@@ -21,15 +21,15 @@ from shardwright.model.option_words import Wording, for_helm, for_reconciler
 from shardwright.model.progress import ProgressEvent
 from shardwright.model.report import Finding
 from shardwright.model.wording import count
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.reconciler_status import (
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     ReconcilePhase,
     ReconcilerStatus,
     pause_command,
     write_event,
     write_status,
 )
-from shardwright.spec.json_schema import section_fields
+from shardwright.spec.schema.json_schema import section_fields
 
 NAMED_CHANGES = 5
 NAMED_MEMBERS = 10

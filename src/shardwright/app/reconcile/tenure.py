@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.control.credentials import Login
-from shardwright.platforms.kubernetes.control.lease import RENEW_SECONDS, LeaseLock
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.credentials import Login
+from shardwright.platforms.kubernetes.control.records.lease import RENEW_SECONDS, LeaseLock
 from shardwright.ports import Clock, Lock
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 
-from shardwright.app import recovery
-from shardwright.app.deploy import Deploy
+from shardwright.app.data_safety import recovery
+from shardwright.app.deploy.stages import Deploy
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
@@ -21,11 +21,11 @@ from shardwright.model.refusals import leave_servers_in_reach
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import Command
 from shardwright.modes.run_context import RunContext
-from shardwright.platforms.kubernetes.control.api import Api
+from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.unreached_data import silent_pods
-from shardwright.platforms.kubernetes.control.volumes import read_claims
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
+from shardwright.platforms.kubernetes.control.storage.unreached_data import silent_pods
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
 from shardwright.platforms.kubernetes.pod_names import declared_seats
 from shardwright.spec.model import ClusterSpec
 

@@ -10,9 +10,9 @@ from contextlib import closing
 
 from shardwright.adapters import run_metadata
 from shardwright.app.backup.owner import owner_of
+from shardwright.app.data_safety.unfinished_restore import SECONDS, accepts, closed
 from shardwright.app.restore.source import is_later_backup
 from shardwright.app.session import Session
-from shardwright.app.unfinished_restore import SECONDS, accepts, closed
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.restore_record import RestoreRecord, newest_record
 from shardwright.errors import PlanError

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from shardwright.app.backup.data_access import unfinished_restore
+from shardwright.app.data_safety.unfinished_restore import accepts
 from shardwright.app.environment import Environment
 from shardwright.app.executor import execute
 from shardwright.app.restore.all_keys import AllKeys, shards_to_fill
@@ -16,7 +17,6 @@ from shardwright.app.restore.preflight import require_fit, require_indexes
 from shardwright.app.restore.seed_boot import NO_FILES, SeedBoot, way
 from shardwright.app.restore.source import check_deferred, omissions
 from shardwright.app.session import Session
-from shardwright.app.unfinished_restore import accepts
 from shardwright.backups.control.ask_servers import read_loads
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.control.snapshot_trial import read_target

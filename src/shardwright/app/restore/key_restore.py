@@ -13,11 +13,11 @@ from dataclasses import dataclass, field, replace
 
 from shardwright.app.backup.data_access import note_keeper
 from shardwright.app.backup.local_engine import keep_local_engine
+from shardwright.app.data_safety.saved_data import sync_append_only_files
 from shardwright.app.job import Job
 from shardwright.app.restore import keys
 from shardwright.app.restore.history import RestoreHistory
 from shardwright.app.restore.source import expiry_notes
-from shardwright.app.saved_data import sync_append_only_files
 from shardwright.app.session import Session
 from shardwright.backups.control.ask_servers import ask
 from shardwright.backups.control.restore_keys import KeyWriter, failed

@@ -1,6 +1,6 @@
 """`LostKeys`: the job that gives the slots without any copy to new primaries, with the keys of a backup.
 
-`modes.cluster.control.refill` plans it, and keeps clients from seeing a part of the keys. A deploy must follow.
+`modes.cluster.control.restore.refill` plans it, and keeps clients from seeing a part of the keys. A deploy must follow.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.report import Finding, Severity
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import SlotSet, slot_of
-from shardwright.modes.cluster.control.refill import Refill, RefillRunner, plan_refill
+from shardwright.modes.cluster.control.restore.refill import Refill, RefillRunner, plan_refill
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
 from shardwright.server.commands import FLUSH_ALL

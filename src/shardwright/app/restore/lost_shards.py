@@ -9,16 +9,16 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from shardwright.app.deploy import Deploy
+from shardwright.app.deploy.plan import preview_places
+from shardwright.app.deploy.server_plan import awaits_servers
+from shardwright.app.deploy.stages import Deploy
 from shardwright.app.executor import execute
-from shardwright.app.plan import preview_places
 from shardwright.app.restore.keys import require_room
 from shardwright.app.restore.lost_export import give_up_lost_export
 from shardwright.app.restore.lost_keys import LostKeys, snapshots_for
 from shardwright.app.restore.planned_servers import planned_rooms, planned_targets
 from shardwright.app.restore.preflight import require_consent, require_copyable, require_fit, require_format
 from shardwright.app.restore.source import open_backup
-from shardwright.app.server_plan import awaits_servers
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError
@@ -26,7 +26,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard
 from shardwright.model.report import Finding
 from shardwright.model.shard_state import ShardState
-from shardwright.modes.cluster.control.observe import read_state
+from shardwright.modes.cluster.control.observation.observe import read_state
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
 

@@ -10,9 +10,10 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from shardwright.app.deploy import Deploy
+from shardwright.app.data_safety.unfinished_restore import accepts, closed
+from shardwright.app.deploy.plan import preview, preview_places
+from shardwright.app.deploy.stages import Deploy
 from shardwright.app.environment import Environment
-from shardwright.app.plan import preview, preview_places
 from shardwright.app.restore.earlier_rebuild import passed_over
 from shardwright.app.restore.filling import SECONDS, fill
 from shardwright.app.restore.keys import require_room
@@ -24,7 +25,6 @@ from shardwright.app.restore.seed_transfer import likely_readers, route
 from shardwright.app.restore.seeds import seeds_of
 from shardwright.app.restore.source import check_deferred, expiry_notes, open_backup
 from shardwright.app.session import Session
-from shardwright.app.unfinished_restore import accepts, closed
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.errors import ObservationError, PlanError
 from shardwright.model.consent import ConsentError, missing_consent

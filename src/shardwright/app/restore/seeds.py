@@ -13,7 +13,7 @@ from shardwright.model.backup import BackupSet, ShardSnapshot
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS
-from shardwright.modes.cluster.control import seeds as cluster_seeds
+from shardwright.modes.cluster.control.restore import seeds as cluster_seeds
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.cluster.topology import Topology as ClusterTopology
 from shardwright.modes.run_context import RunContext

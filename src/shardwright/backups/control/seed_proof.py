@@ -24,7 +24,7 @@ from shardwright.model.servers import Servers
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import slot_of
 from shardwright.model.wire import Silence
-from shardwright.modes.cluster.control.databases import count_keys
+from shardwright.modes.cluster.control.observation.databases import count_keys
 from shardwright.modes.replication.control.batch_digests import LONGEST_NAME, KeyPage, scan
 from shardwright.ports import Transport
 from shardwright.server.replies import number

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from shardwright.app.deploy_in_parts import DeployInParts, hosts_of
+from shardwright.app.deploy.in_parts import DeployInParts, hosts_of
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.open_session import open_session
 from shardwright.app.request import Request

@@ -11,7 +11,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import asdict
 from typing import Any
 
-from shardwright.app.deploy_in_parts import hosts_of
+from shardwright.app.deploy.in_parts import hosts_of
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.hosts.configure_host import stage_changes
 from shardwright.app.hosts.site import HostSite

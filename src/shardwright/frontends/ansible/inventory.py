@@ -14,8 +14,8 @@ from typing import Any
 
 from shardwright.app import environment
 from shardwright.errors import unchanged
-from shardwright.spec.jump_host import jump_of, strictness, through
 from shardwright.spec.model import HostSpec
+from shardwright.spec.values.jump_host import jump_of, strictness, through
 
 GROUP = "shardwright"
 _OPTIONS = {"ConnectTimeout": "10", "ServerAliveInterval": "5", "ServerAliveCountMax": "4"}

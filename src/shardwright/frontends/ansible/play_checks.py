@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from shardwright.app.run_options import read_consents
+from shardwright.app.options.run_options import read_consents
 from shardwright.errors import PlanError
 from shardwright.frontends.ansible.play import Variables
 from shardwright.frontends.ansible.runs import option_names

@@ -12,8 +12,8 @@ from typing import Any
 
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.hosts.site import HostSite
-from shardwright.app.options import OPTIONS
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
+from shardwright.app.options.table import OPTIONS
 from shardwright.app.request import Request
 from shardwright.app.run import Outcome, run
 from shardwright.app.session import Session

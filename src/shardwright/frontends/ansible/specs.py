@@ -12,8 +12,8 @@ from shardwright.app.environment import Environment
 from shardwright.app.vanished_hosts import naming_vanished_hosts
 from shardwright.errors import PlanError
 from shardwright.frontends.ansible.play import Variables
-from shardwright.spec.spec_text import spec_text
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.text.spec_text import spec_text
+from shardwright.spec.text.yaml_lines import read_yaml
 
 Source = str | Mapping[str, Any]
 _SOURCES = ("password", "previous", "retired")

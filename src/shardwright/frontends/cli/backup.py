@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.app.request import Into
 from shardwright.app.verbs import VERBS
 from shardwright.errors import PlanError
@@ -230,7 +230,7 @@ def restore(environment: str, data: tuple[str, ...], dry: bool, **options: Any) 
     --keys, write into a cluster that runs: clients see the keys arrive. With --allow adopts-mount, stale NFS mounts are
     repaired first.
     """
-    from shardwright.app.run_options import check_names
+    from shardwright.app.options.run_options import check_names
 
     given = given_options(options, data)
     check_names(given, VERBS[Command.RESTORE].options)

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
 from shardwright.errors import unchanged
 from shardwright.frontends.cli.command_run import (
     environment_argument,
@@ -61,7 +61,7 @@ def apply(environment: str | None, dry: bool, as_json: bool, **options: Any) -> 
     The servers must run: a deploy starts them. None is restarted without --restart. With --plan, leave ENVIRONMENT out,
     or give the plan's file instead. The plan is refused if anything has changed since.
     """
-    from shardwright.app.plan_file import is_plan, read_plan
+    from shardwright.app.deploy.plan_file import is_plan, read_plan
 
     given = {"restart": False} | given_options(options)
     if "plan" not in given and environment and is_plan(Path(environment)):

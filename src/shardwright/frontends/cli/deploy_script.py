@@ -55,7 +55,7 @@ def exec_script_if_any(
 
 def _on_pods(file: Path) -> bool:
     """Whether the environment is on Kubernetes. If the file says that clearly, checking the rest is left to the run."""
-    from shardwright.spec.spec_text import named_platform
+    from shardwright.spec.text.spec_text import named_platform
 
     with unchanged():
         named = named_platform(file)

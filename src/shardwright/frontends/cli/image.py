@@ -36,7 +36,7 @@ def image() -> None:
 @exits_with_code
 def image_build(out: Path, bundles: tuple[Path, ...], busybox: Path | None) -> None:
     """Write an engine as an OCI archive and print the image's name and digest."""
-    from shardwright.app.engine_image import build_image, write_archive
+    from shardwright.app.kubernetes.engine_image import build_image, write_archive
 
     built = build_image(bundles or (None,), busybox)
     write_archive(built.archive, out)
@@ -71,7 +71,7 @@ def image_tool(
 
     The reconciler and scheduled backups run this image. It is made of this machine's Python and this installation.
     """
-    from shardwright.app.engine_image import write_archive
+    from shardwright.app.kubernetes.engine_image import write_archive
     from shardwright.app.project.image_project import project_files
     from shardwright.app.project.tool_image import build_tool_image
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import click
 
-from shardwright.app.options import OPTIONS
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
+from shardwright.app.options.table import OPTIONS
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 from shardwright.frontends.cli.requests import dry_flag, flags, given_options, run_here, show
 from shardwright.model.run import Command

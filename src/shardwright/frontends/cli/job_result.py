@@ -12,7 +12,7 @@ from shardwright.model.report import Finding, Report, Severity
 from shardwright.report.output import shown_values
 
 if TYPE_CHECKING:
-    from shardwright.backups.recovery import RecoveryState
+    from shardwright.backups.freshness import Freshness
 
 VARIABLE = "SHARDWRIGHT_JOB_RESULT"
 """The chart names the file in it."""
@@ -31,12 +31,12 @@ def leave_report(report: Report) -> None:
     _leave((*errors, *(finding for finding in report.findings if finding.code in ("restored", "not-restored"))))
 
 
-def leave_state(state: RecoveryState) -> None:
+def leave_state(state: Freshness) -> None:
     """Leave what the place of the backups holds."""
     _leave((), state=state)
 
 
-def _leave(findings: tuple[Finding, ...], *, refused: bool = False, state: RecoveryState | None = None) -> None:
+def _leave(findings: tuple[Finding, ...], *, refused: bool = False, state: Freshness | None = None) -> None:
     if path := os.environ.get(VARIABLE):
         from shardwright.backups.job_result import JobResult  # only jobs need its imports
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
-from shardwright.app.options import OPTIONS, default_of
+from shardwright.app.options.table import OPTIONS, default_of
 from shardwright.app.request import Request
 from shardwright.app.verbs import VERBS
 from shardwright.errors import ShardwrightError

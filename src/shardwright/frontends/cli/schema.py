@@ -14,6 +14,6 @@ def schema() -> None:
     shardwright schema > cluster.schema.json, and as first line of a cluster.yml:
     # yaml-language-server: $schema=../../cluster.schema.json
     """
-    from shardwright.spec.json_schema import json_schema
+    from shardwright.spec.schema.json_schema import json_schema
 
     echo_json(json_schema())

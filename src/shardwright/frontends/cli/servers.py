@@ -45,7 +45,7 @@ def _session(environment: str, *, passwords: bool = True) -> Iterator[Session]:
 @exits_with_code
 def status(environment: str, as_json: bool) -> None:
     """Show each server with its shard, role, lag, keys and memory. Exit code 1 if something is wrong."""
-    from shardwright.app.status import status as look
+    from shardwright.app.health.status import status as look
     from shardwright.report.json_document import status_json
     from shardwright.report.status_text import status_advice, status_text
 
@@ -68,7 +68,7 @@ def status(environment: str, as_json: bool) -> None:
 @exits_with_code
 def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> None:
     """Print what clients need: the URL of each node of a cluster, or of each Sentinel and the primary's name."""
-    from shardwright.app.connect import client_of, observed_connection
+    from shardwright.app.clients.connect import client_of, observed_connection
 
     with _session(environment, passwords=reveal) as session:
         spec, user = session.environment.spec, client_of(session.environment, name)
@@ -106,7 +106,7 @@ def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> 
 @exits_with_code
 def targets(environment: str) -> None:
     """Print where Prometheus finds the exporters, as JSON for file_sd_configs."""
-    from shardwright.app.targets import targets as find
+    from shardwright.app.prometheus.targets import targets as find
 
     with _session(environment) as session:
         found = find(session)
@@ -123,8 +123,8 @@ def monitoring(environment: str, out: Path, force: bool) -> None:
 
     Several deployments can share the directory. Run it again after you add or remove servers on hosts.
     """
-    from shardwright.app.monitoring import files_for_hosts, files_for_pods, next_steps, write_monitoring
-    from shardwright.app.targets import exporter_of
+    from shardwright.app.prometheus.monitoring import files_for_hosts, files_for_pods, next_steps, write_monitoring
+    from shardwright.app.prometheus.targets import exporter_of
 
     spec = read_environment(find_file(environment), passwords=False).spec
     exporter_of(spec)
@@ -148,7 +148,7 @@ def cli(words: tuple[str, ...]) -> None:
     SERVER is a name such as cache-1:6379. Without it, you get the first server. This starts valkey-cli or redis-cli,
     logged in. The password is in no argument and no environment variable.
     """
-    from shardwright.app.engine_cli import run_cli, split_server
+    from shardwright.app.clients.engine_cli import run_cli, split_server
     from shardwright.app.project.find_environment import split_environment
 
     environment, words = split_environment(words)

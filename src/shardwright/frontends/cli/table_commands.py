@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
-from shardwright.app.options import OPTIONS
-from shardwright.app.parse_request import parse_request
+from shardwright.app.options.parse_request import parse_request
+from shardwright.app.options.table import OPTIONS
 from shardwright.app.verbs import VERBS, Subcommand
 from shardwright.errors import PlanError
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment

@@ -33,7 +33,7 @@ from shardwright.frontends.pyinfra.flags import Flags, read_flags
 from shardwright.model.option_words import Wording, for_command_line, for_pyinfra
 from shardwright.model.run import Command
 from shardwright.model.wording import listed
-from shardwright.platforms.kubernetes.control import credential_plugin
+from shardwright.platforms.kubernetes.control.client import credential_plugin
 from shardwright.report.closed_pipe import outlive_readers
 from shardwright.report.output import echo, write
 

@@ -1,10 +1,10 @@
-"""The fact `Cluster`, for other deploys. `app.members` has its script and reads the output."""
+"""The fact `Cluster`, for other deploys. `app.health.members` has its script and reads the output."""
 
 from __future__ import annotations
 
 from pyinfra.api import FactBase
 
-from shardwright.app.members import Members, members_script, no_members, parse_members
+from shardwright.app.health.members import Members, members_script, no_members, parse_members
 
 
 class Cluster(FactBase[Members]):

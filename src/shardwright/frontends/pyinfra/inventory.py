@@ -23,11 +23,11 @@ from shardwright.app import environment
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.inventory_hosts import takes_hosts_from
-from shardwright.app.options import OPTIONS, without_unset
+from shardwright.app.options.run_options import check_names
+from shardwright.app.options.table import OPTIONS, without_unset
 from shardwright.app.project import find_environment
 from shardwright.app.request import Request
 from shardwright.app.run import record_refusal
-from shardwright.app.run_options import check_names
 from shardwright.app.vanished_hosts import naming_vanished_hosts
 from shardwright.errors import ObservationError, Problem, ShardwrightError, SpecError, merged, unchanged
 from shardwright.frontends.outcome_text import show_error
@@ -40,7 +40,7 @@ from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
 from shardwright.platforms.hosts.login_errors import failed_login
-from shardwright.spec.file_access import absence, is_readable_file
+from shardwright.spec.local_files.file_access import absence, is_readable_file
 from shardwright.spec.model import HostSpec
 
 Hosts = list[tuple[str, dict[str, Any]]]

@@ -21,7 +21,7 @@ from pyinfra.api import Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_host, ctx_state
 
-from shardwright.app.connect import (
+from shardwright.app.clients.connect import (
     ClientKind,
     Connection,
     EndpointFields,
@@ -33,11 +33,11 @@ from shardwright.app.connect import (
 )
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
-from shardwright.app.options import without_unset
-from shardwright.app.parse_request import check_confirmations, parse_request
+from shardwright.app.options.parse_request import check_confirmations, parse_request
+from shardwright.app.options.run_options import check_names
+from shardwright.app.options.table import without_unset
 from shardwright.app.request import Request
 from shardwright.app.run import record_refusal
-from shardwright.app.run_options import check_names
 from shardwright.app.verbs import VERBS
 from shardwright.errors import PlanError, ShardwrightError, unchanged
 from shardwright.frontends.pyinfra import global_arguments, internals

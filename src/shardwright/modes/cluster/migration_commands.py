@@ -1,7 +1,6 @@
 """Makes the commands that move slots and their keys. Pure.
 
-They are not part of a step, because a move sends as many as it needs. `control.migrate`, `control.finish_slot`,
-`control.atomic_migration` and `control.slot_imports` send them.
+They are not part of a step, because a move sends as many as it needs. `control.migration` sends them.
 """
 
 from __future__ import annotations

@@ -107,7 +107,7 @@ class ClusterMode:
 
     def vanished(self, transport: Transport) -> list[Vanished]:
         """See `Mode.vanished`."""
-        from shardwright.modes.cluster.control.observe import read_state
+        from shardwright.modes.cluster.control.observation.observe import read_state
         from shardwright.modes.cluster.plan.vanished_nodes import vanished_nodes
 
         return [*vanished_nodes(self.topology, read_state(self.topology, transport)).values()]
@@ -135,38 +135,38 @@ class ClusterMode:
 
     def survey(self, context: RunContext, read_disks: ReadDisks, now: float) -> tuple[ShardSurvey, ...]:
         """See `Mode.survey`."""
-        from shardwright.modes.cluster.control.survey import survey
+        from shardwright.modes.cluster.control.observation.survey import survey
 
         return survey(self.topology, context, read_disks, now)
 
     def promote(self, context: RunContext, seat: Seat, *, deposes: bool) -> None:
         """See `Mode.promote`."""
-        from shardwright.modes.cluster.control.recovery import promote
+        from shardwright.modes.cluster.control.outages.promotion import promote
 
         promote(self.topology, context, seat, deposes=deposes)
 
     def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
         """See `Mode.raise_epochs`."""
-        from shardwright.modes.cluster.control.split import raise_epochs
+        from shardwright.modes.cluster.control.outages.split import raise_epochs
 
         return raise_epochs(self.topology, context, heirs)
 
     def await_service(self, context: RunContext, *, is_chosen: bool) -> str:  # noqa: ARG002 - as in `Mode`
         """See `Mode.await_service`."""
-        from shardwright.modes.cluster.control.split import await_service
+        from shardwright.modes.cluster.control.outages.split import await_service
 
         return await_service(self.topology, context)
 
     def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
         """See `Mode.settled_shards`."""
-        from shardwright.modes.cluster.control.observe import read_fitted_state
+        from shardwright.modes.cluster.control.observation.observe import read_fitted_state
         from shardwright.modes.cluster.settled_shards import settled_shards
 
         return settled_shards(*read_fitted_state(self.topology, transport))
 
     def serving_shards(self, transport: Transport) -> tuple[tuple[ShardState, ...], tuple[str, ...]]:
         """See `Mode.serving_shards`."""
-        from shardwright.modes.cluster.control.observe import read_fitted_state
+        from shardwright.modes.cluster.control.observation.observe import read_fitted_state
         from shardwright.modes.cluster.settled_shards import serving_shards
 
         return serving_shards(*read_fitted_state(self.topology, transport))
@@ -185,13 +185,13 @@ class ClusterMode:
 
     def rejoin(self, context: RunContext) -> None:
         """See `Mode.rejoin`."""
-        from shardwright.modes.cluster.control.rejoin import rejoin
+        from shardwright.modes.cluster.control.outages.rejoin import rejoin
 
         rejoin(self.topology, context)
 
     def hidden_keys(self, seats: Collection[Seat], transport: Transport) -> Sequence[Finding]:
         """See `Mode.hidden_keys`."""
-        from shardwright.modes.cluster.control.hidden_keys import hidden_keys_on
+        from shardwright.modes.cluster.control.observation.hidden_keys import hidden_keys_on
 
         return tuple(hidden_keys_on(seats, transport))
 
@@ -203,7 +203,7 @@ class ClusterMode:
 
     def status(self, context: RunContext) -> Report:
         """See `Mode.status`."""
-        from shardwright.modes.cluster.control.status import status
+        from shardwright.modes.cluster.control.observation.status import status
 
         return status(self.topology, context)
 

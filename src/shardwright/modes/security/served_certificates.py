@@ -19,7 +19,7 @@ from shardwright.model.security_steps import LoadCertificate
 from shardwright.model.wording import count
 from shardwright.modes.security.tls_phases import AUTH, OPTIONS, TRUSTED, Settings
 from shardwright.server.certificates import Fault, first_expiry, has_both_usages, is_served, served_faults
-from shardwright.spec.tls_model import Tls
+from shardwright.spec.model.tls import Tls
 
 WARN_DAYS = 30
 FAIL_DAYS = 7

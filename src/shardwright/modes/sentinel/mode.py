@@ -141,7 +141,7 @@ class SentinelMode:
 
     def promote(self, context: RunContext, seat: Seat, *, deposes: bool) -> None:
         """See `Mode.promote`."""
-        from shardwright.modes.sentinel.control.recovery import promote
+        from shardwright.modes.sentinel.control.promotion import promote
 
         promote(self.topology, context, seat, deposes=deposes)
 
@@ -183,7 +183,7 @@ class SentinelMode:
 
     def rejoin(self, context: RunContext) -> None:
         """See `Mode.rejoin`."""
-        from shardwright.modes.sentinel.control.recovery import rejoin
+        from shardwright.modes.sentinel.control.promotion import rejoin
 
         rejoin(self.topology, context)
 

@@ -24,8 +24,8 @@ from shardwright.modes.settings.server_configuration import (
 )
 from shardwright.rendering import render
 from shardwright.server import file_quoting, users
+from shardwright.spec.checks.sentinel import PORT_DISTANCE
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.sentinel import PORT_DISTANCE
 
 
 def processes(spec: ClusterSpec, topology: Topology) -> dict[Seat, tuple[Process, ...]]:

@@ -9,9 +9,9 @@ from shardwright.model.endpoint import host_port
 from shardwright.model.process import Home, Process, ProcessFile, Reloads, beside
 from shardwright.modes.sentinel.topology import PROXY, SENTINEL, Topology
 from shardwright.rendering import render
+from shardwright.spec.checks.sentinel import PORT_DISTANCE
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.sentinel import PORT_DISTANCE
-from shardwright.spec.tls_model import AuthClients
+from shardwright.spec.model.tls import AuthClients
 
 CLIENTS = 10_000
 """How many clients a proxy takes at least: the default of `maxclients`."""

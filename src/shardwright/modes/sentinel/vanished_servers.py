@@ -12,7 +12,7 @@ from shardwright.model.plan import Hazard
 from shardwright.modes.replication.vanished_hosts import Vanished, hazard_of, refuse_running
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import ANNOUNCED_IP, ANNOUNCED_PORT, Topology
-from shardwright.spec.sentinel import PORT_DISTANCE
+from shardwright.spec.checks.sentinel import PORT_DISTANCE
 
 
 def vanished_hazards(topology: Topology, state: State) -> tuple[Hazard, ...]:

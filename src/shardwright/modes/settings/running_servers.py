@@ -155,7 +155,7 @@ def _parsed(text: str) -> Version | None:
 def module_findings(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
     """An error for each server that lacks a module which `cluster.yml` lists or another server has."""
     lists = {seat: server.modules for seat, server in servers.items() if server.modules is not None}
-    findings = [*_differences(wanted, lists), *_versions(wanted, lists)]
+    findings = [*_differences(wanted, lists), *_module_versions(wanted, lists)]
     yield from findings
     if not wanted.modules:
         return
@@ -181,7 +181,7 @@ def _differences(wanted: Wanted, lists: Mapping[Seat, tuple[ModuleState, ...]]) 
             yield Finding("module-differs", Severity.WARNING, str(seat), f"{seat}: {reasons}", _RESTART)
 
 
-def _versions(wanted: Wanted, lists: Mapping[Seat, tuple[ModuleState, ...]]) -> Iterator[Finding]:
+def _module_versions(wanted: Wanted, lists: Mapping[Seat, tuple[ModuleState, ...]]) -> Iterator[Finding]:
     examples: dict[str, dict[int, Seat]] = defaultdict(dict)
     for seat, loaded in lists.items():
         for module in loaded:

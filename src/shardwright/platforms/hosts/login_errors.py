@@ -7,9 +7,9 @@ from typing import Any
 
 from shardwright.errors import ObservationError
 from shardwright.platforms.hosts.script_errors import host_error
-from shardwright.spec.file_access import ACCESS_HINT, denial
+from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
+from shardwright.spec.local_files.ssh_key import has_passphrase
 from shardwright.spec.model import HostSpec
-from shardwright.spec.ssh_key import has_passphrase
 
 _CHANGED = re.compile(r"HOST IDENTIFICATION HAS CHANGED|Host key for server \S+ does not match")
 _UNKNOWN = re.compile(r"No host key for (\S+)|Host key verification failed|not found in known_hosts")

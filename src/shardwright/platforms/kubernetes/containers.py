@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from shardwright.model.process import SERVER, Home, Process
 from shardwright.platforms.kubernetes.pod_names import declared_seats
-from shardwright.spec.kubernetes import service_domain
+from shardwright.spec.checks.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, KubernetesSpec
 
 VOLUME = "/data"

@@ -23,8 +23,8 @@ from shardwright.platforms.kubernetes.containers import service_name
 from shardwright.platforms.kubernetes.image_change import version_of_image
 from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.platforms.kubernetes.pods import PodState
-from shardwright.spec.expose_model import POD, PORTS_PER_SHARD, Expose, OuterAddress, ServiceType
 from shardwright.spec.model import ClusterSpec
+from shardwright.spec.model.expose import POD, PORTS_PER_SHARD, Expose, OuterAddress, ServiceType
 
 LABEL = "shardwright/exposes"
 """The label of outer Services. Its value is the name of their pod; with Sentinels, that of the cluster."""

@@ -33,7 +33,7 @@ from shardwright.platforms.kubernetes.static_volumes import StaticVolume, static
 from shardwright.rendering import render
 from shardwright.server.appendonly import with_appendonly
 from shardwright.server.running_settings import SECRETS
-from shardwright.spec.kubernetes import service_domain
+from shardwright.spec.checks.kubernetes import service_domain
 from shardwright.spec.model import ClusterSpec, Domain, KubernetesSpec
 
 HOST_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"

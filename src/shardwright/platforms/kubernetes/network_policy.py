@@ -13,8 +13,8 @@ from dataclasses import replace
 from typing import Any
 
 from shardwright.model.report import Finding, Severity
-from shardwright.spec.expose_model import Expose
-from shardwright.spec.policy_model import EVERYONE, NOBODY, NetworkRules
+from shardwright.spec.model.expose import Expose
+from shardwright.spec.model.policies import EVERYONE, NOBODY, NetworkRules
 
 Object = Mapping[str, Any]
 _Rule = tuple[Any, list[str]]

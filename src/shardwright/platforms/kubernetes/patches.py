@@ -15,9 +15,9 @@ from shardwright.errors import Problem, SpecError
 from shardwright.platforms.kubernetes.relied_fields import broken_fields
 from shardwright.platforms.kubernetes.strategic_merge import Malformed, merged
 from shardwright.server.file_quoting import json_text, yaml_text
-from shardwright.spec.policy_model import Patch
-from shardwright.spec.scalars import printable
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.model.policies import Patch
+from shardwright.spec.text.scalars import printable
+from shardwright.spec.text.yaml_lines import read_yaml
 
 _KINDS = {"StatefulSet": "Pod", "Service": "Service"}
 """The kind of the patches for each kind of manifest."""
@@ -81,7 +81,7 @@ def _patched_text(text: str, patches: Iterable[tuple[int, Patch]], problems: lis
         else:
             target.update(result)
     if account := target["spec"].get("serviceAccountName"):
-        target["spec"]["serviceAccount"] = account  # see `spec.kubernetes.section_of`
+        target["spec"]["serviceAccount"] = account  # see `spec.checks.kubernetes.section_of`
     elif "serviceAccountName" in ours["spec"]:
         target["spec"].pop("serviceAccount", None)
     comments = takewhile(lambda line: line.startswith("#"), text.splitlines())

@@ -9,7 +9,7 @@ from typing import Any
 
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.process import SERVER
-from shardwright.spec.quantity import bytes_of_quantity
+from shardwright.spec.values.quantity import bytes_of_quantity
 
 Object = Mapping[str, Any]
 POD_SCRIPT = ("sh", "/etc/shardwright/pod.sh")

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from shardwright.platforms.kubernetes.pod_names import set_name
 from shardwright.spec.model import ClusterSpec, Domain, HostSpec
-from shardwright.spec.policy_model import USER
+from shardwright.spec.model.policies import USER
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY
 from shardwright.platforms.module_trial import trial_script
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import read_yaml
 
 TRIAL = "shardwright/module-trial"
 """The label of the trial pod. It lacks the labels by which Services and deploys find members."""

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from shardwright.app.reconcile.backups.job_failure import START_LIMIT, failure_of
-from shardwright.backups import recovery
+from shardwright.backups import freshness
+from shardwright.backups.freshness import DrillRecord, Freshness
 from shardwright.backups.job_result import JobResult, read_result
-from shardwright.backups.recovery import DrillRecord, RecoveryState
 from shardwright.model.report import Finding, Severity
 from shardwright.platforms.kubernetes.jobs import JobState
-from shardwright.spec.backup_schedule import BackupSchedule
+from shardwright.spec.model.backup_schedule import BackupSchedule
 
 FORMAT = 1
 PLACE = "shardwright/place"
@@ -84,10 +84,10 @@ class BackupStatus:
     now: float
 
     @property
-    def state(self) -> RecoveryState:
+    def state(self) -> Freshness:
         """The listed state. A drill that has failed since could not always note that beside the backups."""
         listed = self.listing.result.state if self.listing is not None else None
-        state = listed or RecoveryState(self.cluster, "", 0, DrillRecord())
+        state = listed or Freshness(self.cluster, "", 0, DrillRecord())
         failure = self._failure("drill", since=state.drill.ended)
         if failure is None:
             return state
@@ -96,9 +96,9 @@ class BackupStatus:
     def lines(self) -> dict[str, str]:
         """The keys ``backup`` and ``drill`` of the status."""
         state = self.state
-        notes = {one.code: one.message for one in recovery.findings(state, self.schedule, self.now)}
+        notes = {one.code: one.message for one in freshness.findings(state, self.schedule, self.now)}
         drill = notes.get("recovery-time", "none")
-        drill += f" ({recovery.age_text(self.now - state.drill.ended)} ago)" if state.drill.ended else ""
+        drill += f" ({freshness.age_text(self.now - state.drill.ended)} ago)" if state.drill.ended else ""
         drill += "; a later one has failed" if state.drill.failure else ""
         return {"backup": notes.get("recovery-point", "none is known"), "drill": drill}
 
@@ -109,7 +109,7 @@ class BackupStatus:
         if self.listing is not None and (error := self.listing.result.error) is not None:
             yield replace(error, message=f"backups were not checked: {error.message}")
             return
-        for finding in recovery.findings(self.state, self.schedule, self.now):
+        for finding in freshness.findings(self.state, self.schedule, self.now):
             if finding.severity is not Severity.INFO:
                 yield self._for_helm(finding)
 

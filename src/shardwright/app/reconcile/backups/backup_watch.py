@@ -14,18 +14,18 @@ from shardwright.app.reconcile.backups.chart_jobs import ChartJobs, read_chart_j
 from shardwright.app.reconcile.backups.claim import claim_findings, require_claim
 from shardwright.app.reconcile.backups.unused_values import no_volume
 from shardwright.app.reconcile.endpoints import Vitals
-from shardwright.backups.recovery import metrics
+from shardwright.backups.freshness import metrics
 from shardwright.errors import ShardwrightError
 from shardwright.model.option_words import for_helm
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.jobs import read_jobs
-from shardwright.platforms.kubernetes.control.reconciler_status import read_fields, write_status
+from shardwright.platforms.kubernetes.control.records.reconciler_status import read_fields, write_status
 from shardwright.platforms.kubernetes.jobs import created
 from shardwright.ports import Clock
 from shardwright.report.output import shown_values
-from shardwright.spec.backup_schedule import BackupSchedule
-from shardwright.spec.json_schema import section_fields
+from shardwright.spec.model.backup_schedule import BackupSchedule
+from shardwright.spec.schema.json_schema import section_fields
 
 LOOK_EVERY = 10.0
 _WARNINGS, _LISTING = "backup-warnings", "backup-listing"

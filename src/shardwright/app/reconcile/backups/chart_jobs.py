@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from shardwright.errors import PlanError
-from shardwright.platforms.kubernetes.control.api import Object
+from shardwright.platforms.kubernetes.control.client.api import Object
 
 FORMAT = 1
 

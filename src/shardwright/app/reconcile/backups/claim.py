@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from shardwright.app.reconcile.backups.chart_jobs import ChartJobs
 from shardwright.model.report import Finding, Severity
-from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.control.reconciler_status import create
-from shardwright.spec.quantity import bytes_of_quantity
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.records.reconciler_status import create
+from shardwright.spec.values.quantity import bytes_of_quantity
 
 _KIND = "PersistentVolumeClaim"
 

@@ -23,11 +23,11 @@ from shardwright.errors import ApplyError, PlanError, ShardwrightError
 from shardwright.model.backup_place import cluster_of
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.progress import Progress
-from shardwright.platforms.kubernetes.control.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.jobs import delete_job, read_jobs, start_job
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
-from shardwright.platforms.kubernetes.control.reconciler_status import read_fields, write_status
-from shardwright.platforms.kubernetes.control.restores import claims_of_pods, is_closed, read_records
+from shardwright.platforms.kubernetes.control.records.reconciler_status import read_fields, write_status
+from shardwright.platforms.kubernetes.control.storage.restores import claims_of_pods, is_closed, read_records
 from shardwright.platforms.kubernetes.jobs import JobState
 from shardwright.platforms.kubernetes.manifests import pods_of
 from shardwright.ports import Clock

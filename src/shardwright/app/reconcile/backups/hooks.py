@@ -12,8 +12,8 @@ from shardwright.app.reconcile.backups.unused_values import unused_values
 from shardwright.app.reconcile.unattended import Deployed
 from shardwright.model.progress import Progress
 from shardwright.model.report import Finding, Report, Severity
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.restores import read_records
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.storage.restores import read_records
 from shardwright.ports import Clock
 
 

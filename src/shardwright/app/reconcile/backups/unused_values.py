@@ -8,8 +8,8 @@ from typing import Any
 from shardwright.app.environment import Environment
 from shardwright.app.reconcile.backups.chart_jobs import ChartJobs
 from shardwright.model.report import Finding, Severity
-from shardwright.spec.backup_schedule import BackupSchedule
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.model.backup_schedule import BackupSchedule
+from shardwright.spec.text.yaml_lines import read_yaml
 
 
 def unused_values(environment: Environment, jobs: ChartJobs | None) -> Iterator[Finding]:

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 
 from shardwright.model.plan import Plan
 from shardwright.model.seat import Seat
-from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.read_restart_needs import restart_needs
+from shardwright.modes.cluster.control.observation.observe import read_state
+from shardwright.modes.cluster.control.observation.read_restart_needs import restart_needs
 from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.plan.vanished_nodes import vanished_hazards

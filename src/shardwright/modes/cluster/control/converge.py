@@ -15,16 +15,20 @@ from shardwright.model.plan import Failover, Forget, Phase, Plan, Restart, Until
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
-from shardwright.modes.cluster.control.atomic_migration import await_running
-from shardwright.modes.cluster.control.broken_move import close_broken_move
-from shardwright.modes.cluster.control.carry_out import PhaseRunner
-from shardwright.modes.cluster.control.hidden_keys import refuse_restart_with_hidden_keys
-from shardwright.modes.cluster.control.import_tasks import await_tasks
-from shardwright.modes.cluster.control.move_hazards import with_move_hazards
-from shardwright.modes.cluster.control.observe import read_state, refit
-from shardwright.modes.cluster.control.outlast_ban import wait_for_forget_ban
-from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
-from shardwright.modes.cluster.control.refused_steps import TRIES
+from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
+from shardwright.modes.cluster.control.migration.redis_atomic_tasks import await_tasks
+from shardwright.modes.cluster.control.migration.valkey_atomic import await_running
+from shardwright.modes.cluster.control.observation.hidden_keys import refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.observation.observe import read_state, refit
+from shardwright.modes.cluster.control.observation.read_restart_needs import (
+    RestartNeeds,
+    outdated_by_view,
+    restart_needs,
+)
+from shardwright.modes.cluster.control.phases.broken_move import close_broken_move
+from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.phases.outlast_ban import wait_for_forget_ban
+from shardwright.modes.cluster.control.phases.refused_steps import TRIES
 from shardwright.modes.cluster.observed_copies import moved_slots, observed_copies
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase

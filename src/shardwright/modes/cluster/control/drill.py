@@ -15,13 +15,13 @@ from shardwright.model.drill import DrillKind, DrillOutcome, DrillTarget, ShardW
 from shardwright.model.plan import Failover, Phase, Until
 from shardwright.model.report import Finding
 from shardwright.model.seat import Seat
-from shardwright.modes.cluster.control.apply import PhaseSender
 from shardwright.modes.cluster.control.canary_keys import key_for_slots
-from shardwright.modes.cluster.control.elections import Elections
-from shardwright.modes.cluster.control.observe import read_fitted_state, read_state
+from shardwright.modes.cluster.control.migration.time_series import refresh_time_series
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state, read_state
+from shardwright.modes.cluster.control.phases.apply import PhaseSender
+from shardwright.modes.cluster.control.phases.elections import Elections
+from shardwright.modes.cluster.control.phases.wait import PhaseWait
 from shardwright.modes.cluster.control.run import RunResult, prove, wait_until_whole
-from shardwright.modes.cluster.control.time_series import refresh_time_series
-from shardwright.modes.cluster.control.wait import PhaseWait
 from shardwright.modes.cluster.drill import choose
 from shardwright.modes.cluster.election_times import failover_limit, node_timeout
 from shardwright.modes.cluster.shard_copies import leading_nodes, primary_of

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from shardwright.model.auth_state import AuthState
 from shardwright.model.seat import Seat
-from shardwright.modes.cluster.control.observe import observe
+from shardwright.modes.cluster.control.observation.observe import observe
 from shardwright.modes.cluster.control.run import RunResult
 from shardwright.modes.cluster.drift import drift_report, find_differences
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards

@@ -11,9 +11,9 @@ from dataclasses import replace
 
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
-from shardwright.modes.cluster.control.move_hazards import with_move_hazards
-from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.read_restart_needs import restart_needs
+from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
+from shardwright.modes.cluster.control.observation.observe import read_state
+from shardwright.modes.cluster.control.observation.read_restart_needs import restart_needs
 from shardwright.modes.cluster.election_times import node_timeout
 from shardwright.modes.cluster.keep_observed_shards import keep_observed_shards
 from shardwright.modes.cluster.merge_views import merge_views

@@ -11,16 +11,16 @@ from shardwright.model.plan import Failover, Hazard, Phase, Plan, Until
 from shardwright.model.progress import reporting
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.before_kill import plan_before_kill
-from shardwright.modes.cluster.control.apply import PhaseSender
-from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.converge import await_views
-from shardwright.modes.cluster.control.elections import Elections
-from shardwright.modes.cluster.control.hidden_keys import refuse_restart_with_hidden_keys
-from shardwright.modes.cluster.control.observe import read_state
-from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds
-from shardwright.modes.cluster.control.status import look_logged_in
-from shardwright.modes.cluster.control.time_series import refresh_time_series
-from shardwright.modes.cluster.control.wait import not_whole
+from shardwright.modes.cluster.control.migration.time_series import refresh_time_series
+from shardwright.modes.cluster.control.observation.hidden_keys import refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.observation.observe import read_state
+from shardwright.modes.cluster.control.observation.read_restart_needs import RestartNeeds
+from shardwright.modes.cluster.control.observation.status import look_logged_in
+from shardwright.modes.cluster.control.phases.apply import PhaseSender
+from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.phases.elections import Elections
+from shardwright.modes.cluster.control.phases.wait import not_whole
 from shardwright.modes.cluster.election_times import failed_flag_limit, failover_limit
 from shardwright.modes.cluster.even_primaries import even_failovers
 from shardwright.modes.cluster.observed_copies import observed_copies

@@ -16,17 +16,21 @@ from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.control.canary_keys import check_canaries
-from shardwright.modes.cluster.control.carry_out import PhaseRunner
 from shardwright.modes.cluster.control.converge import Outcome, await_views, converge, spread_primaries
-from shardwright.modes.cluster.control.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
-from shardwright.modes.cluster.control.large_keys import large_keys
-from shardwright.modes.cluster.control.move_hazards import with_move_hazards
-from shardwright.modes.cluster.control.observe import read_fitted_state, read_state, refit
-from shardwright.modes.cluster.control.price_plan import price_plan
-from shardwright.modes.cluster.control.read_restart_needs import RestartNeeds, outdated_by_view, restart_needs
-from shardwright.modes.cluster.control.status import look_logged_in, user_findings
-from shardwright.modes.cluster.control.time_series import refresh_time_series
-from shardwright.modes.cluster.control.wait import PhaseWait, not_whole
+from shardwright.modes.cluster.control.migration.large_keys import large_keys
+from shardwright.modes.cluster.control.migration.move_hazards import with_move_hazards
+from shardwright.modes.cluster.control.migration.time_series import refresh_time_series
+from shardwright.modes.cluster.control.observation.hidden_keys import hidden_keys, refuse_restart_with_hidden_keys
+from shardwright.modes.cluster.control.observation.observe import read_fitted_state, read_state, refit
+from shardwright.modes.cluster.control.observation.price_plan import price_plan
+from shardwright.modes.cluster.control.observation.read_restart_needs import (
+    RestartNeeds,
+    outdated_by_view,
+    restart_needs,
+)
+from shardwright.modes.cluster.control.observation.status import look_logged_in, user_findings
+from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
+from shardwright.modes.cluster.control.phases.wait import PhaseWait, not_whole
 from shardwright.modes.cluster.election_times import failed_flag_limit
 from shardwright.modes.cluster.observed_copies import observed_copies
 from shardwright.modes.cluster.plan import plan

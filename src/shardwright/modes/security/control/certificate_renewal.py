@@ -36,7 +36,7 @@ from shardwright.ports import Clock, Transport
 from shardwright.server.certificates import current_time
 from shardwright.server.commands import CERTIFICATE_FILES, load_certificate
 from shardwright.server.replies import parse_settings
-from shardwright.spec.tls_model import Tls
+from shardwright.spec.model.tls import Tls
 from shardwright.waiting import Wait
 
 TIMEOUT = 5.0

@@ -31,7 +31,7 @@ from shardwright.platforms.hosts.blueprint.template_values import HostValues, Ru
 from shardwright.platforms.hosts.firewall.wanted import rules_of
 from shardwright.platforms.hosts.seats import endpoints_of
 from shardwright.spec.model import ClusterSpec, ServiceManager
-from shardwright.spec.mounts import NFS_OPTIONS, MountSpec
+from shardwright.spec.model.mounts import NFS_OPTIONS, MountSpec
 
 _NETWORK = ("nfs", "nfs4", "cifs", "ceph", "glusterfs")
 _BACKLOG_FLOOR = 4096

@@ -31,7 +31,7 @@ from shardwright.platforms.hosts.state.kernel_settings import allows_user_namesp
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
-from shardwright.spec.sidecars import EXPORTER
+from shardwright.spec.model.sidecars import EXPORTER
 
 __all__ = ["BundleFacts", "engine_install"]
 

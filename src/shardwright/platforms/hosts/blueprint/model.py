@@ -14,7 +14,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.server_modules import Module
 from shardwright.platforms.hosts.firewall.rules import Rules
 from shardwright.spec.model import ServiceManager
-from shardwright.spec.repository_model import Repository
+from shardwright.spec.model.repository import Repository
 
 
 @dataclass(frozen=True, slots=True)

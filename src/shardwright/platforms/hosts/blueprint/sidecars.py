@@ -23,7 +23,7 @@ from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.spec.model import ServiceManager
-from shardwright.spec.sidecars import HAPROXY, PACKAGES
+from shardwright.spec.model.sidecars import HAPROXY, PACKAGES
 
 
 def install_sidecars(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, Action]]:

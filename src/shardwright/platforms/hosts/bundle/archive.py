@@ -18,7 +18,7 @@ from pathlib import Path
 
 from shardwright.errors import Problem, SpecError
 from shardwright.platforms.hosts.bundle.manifest import MANIFEST, BundledFile, Manifest
-from shardwright.spec.file_access import ACCESS_HINT, denial
+from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
 
 _MAX_MANIFEST = 2**20
 _MAX_TOTAL = 2**29

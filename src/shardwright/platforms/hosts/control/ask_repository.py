@@ -23,7 +23,7 @@ from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import HostState, RepositoryOffer
 from shardwright.ports import Shell
 from shardwright.spec.model import HostSpec
-from shardwright.spec.repository_model import Channel, Repository
+from shardwright.spec.model.repository import Channel, Repository
 
 ASK_SECONDS = 1800
 """More than the limits of the commands in one function of `repository.sh`."""

@@ -19,7 +19,7 @@ from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.platforms.hosts.storage.verdict import StorageState, judge, parse, with_wanted_export
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec, HostSpec
-from shardwright.spec.mounts import StorageUse
+from shardwright.spec.model.mounts import StorageUse
 
 SECONDS = 90
 

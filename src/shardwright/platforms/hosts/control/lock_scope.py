@@ -12,7 +12,7 @@ import os
 from pathlib import PurePosixPath
 
 from shardwright.spec.model import ClusterSpec, Paths, ServiceManager
-from shardwright.spec.names import LOCAL
+from shardwright.spec.values.names import LOCAL
 
 _PORTS = 3
 """How many of the lowest ports are locked. Each takes one of the few file descriptors of a POSIX shell."""

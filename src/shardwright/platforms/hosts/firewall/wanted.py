@@ -11,7 +11,7 @@ from shardwright.platforms.hosts.blueprint.model import Blueprint, File, Instanc
 from shardwright.platforms.hosts.firewall.rules import Rules, in_order, ports_text
 from shardwright.rendering import render
 from shardwright.spec.model import ClusterSpec, HostSpec, Transport
-from shardwright.spec.sidecars import Listen
+from shardwright.spec.model.sidecars import Listen
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from shardwright.engines.repositories import COMPANIONS
 from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File, PackageSource
 from shardwright.platforms.hosts.state.model import HostState
-from shardwright.spec.repository_model import Channel, Repository
+from shardwright.spec.model.repository import Channel, Repository
 
 _SYSTEMS = {"rocky": "rocky", "almalinux": "alma", "amzn": "amzn", "fedora": "fedora"}
 """The names that Valkey gives to systems with dnf, by their ID. All others are ``el``."""

@@ -27,8 +27,8 @@ from shardwright.platforms.hosts.state.offers import coming_version
 from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
 from shardwright.platforms.hosts.takeover.old_servers import serving_process
 from shardwright.server.config_lines import values_of
+from shardwright.spec.checks.sentinel import PORT_DISTANCE
 from shardwright.spec.model import Mode, ServiceManager
-from shardwright.spec.sentinel import PORT_DISTANCE
 
 PRODUCTS = ("redis", "valkey")
 _STOP = f"stop the cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers"

@@ -14,7 +14,7 @@ from shardwright.model.report import Finding, Severity
 from shardwright.platforms.hosts.blueprint.model import Mount
 from shardwright.platforms.hosts.state.model import MountState
 from shardwright.platforms.hosts.state.preflight import LEAST_FREE_KIB
-from shardwright.spec.mounts import StorageUse
+from shardwright.spec.model.mounts import StorageUse
 
 SLOW = {"always": (0.010, 0.020), "everysec": (0.100, 1.0)}
 """By `persistence.fsync`: seconds of the 99th percentile above which data storage is slow, and too slow."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from shardwright.platforms.kubernetes.control.api import Api, Object, Status
+from shardwright.platforms.kubernetes.control.client.api import Api, Object, Status
 from shardwright.platforms.kubernetes.jobs import JOB, JobState, job_state
 from shardwright.platforms.kubernetes.pods import last_warnings
 

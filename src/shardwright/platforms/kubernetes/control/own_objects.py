@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from shardwright.platforms.kubernetes.control.api import MANAGER, Api, Object
+from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, MARK, owner
 
 

@@ -21,51 +21,58 @@ from shardwright.model.progress import Progress, no_progress, reporting
 from shardwright.model.refusals import collected
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.control import client_service, readiness, watch_pods
-from shardwright.platforms.kubernetes.control.added_fields import added_fields
-from shardwright.platforms.kubernetes.control.api import Api, Object
-from shardwright.platforms.kubernetes.control.apply_manifests import ObjectChange, compare, rows_of, write
-from shardwright.platforms.kubernetes.control.client_service import ClientService, Ping, ping_from_here, ping_from_pod
-from shardwright.platforms.kubernetes.control.coming_restarts import OLD_TEMPLATE, coming_restarts
-from shardwright.platforms.kubernetes.control.disk_pods import end_disk_pods
-from shardwright.platforms.kubernetes.control.encryption import (
-    refuse_other_ca,
-    refuse_other_encryption,
-    refuse_port_change,
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
+from shardwright.platforms.kubernetes.control.client.rights import require_rights
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import LostMember, fence, lost_members, missing_fence
+from shardwright.platforms.kubernetes.control.failures.pod_problems import failing_pods, node_drift, pod_drift
+from shardwright.platforms.kubernetes.control.network import client_service
+from shardwright.platforms.kubernetes.control.network.client_service import (
+    ClientService,
+    Ping,
+    ping_from_here,
+    ping_from_pod,
 )
-from shardwright.platforms.kubernetes.control.key_record import read_key_record, record_name, write_key_record
-from shardwright.platforms.kubernetes.control.last_saves import last_saves
-from shardwright.platforms.kubernetes.control.lease import LeaseLock
-from shardwright.platforms.kubernetes.control.look_pods import Places
-from shardwright.platforms.kubernetes.control.lost_nodes import LostMember, fence, lost_members, missing_fence
-from shardwright.platforms.kubernetes.control.network_policies import NamespacePolicies, read_policies
-from shardwright.platforms.kubernetes.control.outer_services import surplus_drift, surplus_services
+from shardwright.platforms.kubernetes.control.network.network_policies import NamespacePolicies, read_policies
+from shardwright.platforms.kubernetes.control.network.outer_services import surplus_drift, surplus_services
 from shardwright.platforms.kubernetes.control.own_objects import read_objects
-from shardwright.platforms.kubernetes.control.pod_fault import PodFault
-from shardwright.platforms.kubernetes.control.pod_memory import (
+from shardwright.platforms.kubernetes.control.pods import readiness, watch_pods
+from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
+from shardwright.platforms.kubernetes.control.pods.look_pods import Places
+from shardwright.platforms.kubernetes.control.pods.pod_fault import PodFault
+from shardwright.platforms.kubernetes.control.pods.readiness import Readiness, is_ready
+from shardwright.platforms.kubernetes.control.pods.refresh_files import refresh_files, unconfirmed_files
+from shardwright.platforms.kubernetes.control.pods.silent_servers import silence_cause
+from shardwright.platforms.kubernetes.control.pods.stale_containers import (
+    delete_unused_scripts,
+    stale_containers,
+    stopped_sidecars,
+)
+from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.control.records.key_record import read_key_record, record_name, write_key_record
+from shardwright.platforms.kubernetes.control.records.lease import LeaseLock
+from shardwright.platforms.kubernetes.control.records.reconciler_status import has_release, reconciler_findings
+from shardwright.platforms.kubernetes.control.rollout.added_fields import added_fields
+from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange, compare, rows_of, write
+from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, coming_restarts
+from shardwright.platforms.kubernetes.control.rollout.pod_memory import (
     memory_findings,
     pod_fork_findings,
     refuse_low_default,
     refuse_low_limits,
 )
-from shardwright.platforms.kubernetes.control.pod_problems import failing_pods, node_drift, pod_drift
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams
-from shardwright.platforms.kubernetes.control.readiness import Readiness, is_ready
-from shardwright.platforms.kubernetes.control.reconciler_status import has_release, reconciler_findings
-from shardwright.platforms.kubernetes.control.refresh_files import refresh_files, unconfirmed_files
-from shardwright.platforms.kubernetes.control.restores import is_closed, refuse_half_restored
-from shardwright.platforms.kubernetes.control.rights import require_rights
-from shardwright.platforms.kubernetes.control.silent_servers import silence_cause
-from shardwright.platforms.kubernetes.control.stale_containers import (
-    delete_unused_scripts,
-    stale_containers,
-    stopped_sidecars,
+from shardwright.platforms.kubernetes.control.rollout.refused_changes import (
+    refuse_other_ca,
+    refuse_other_encryption,
+    refuse_port_change,
 )
-from shardwright.platforms.kubernetes.control.stopped_sets import refuse_stopped
-from shardwright.platforms.kubernetes.control.supervisor import PodSupervisor
-from shardwright.platforms.kubernetes.control.try_modules import end_trial, try_modules
-from shardwright.platforms.kubernetes.control.unreached_data import data_not_reached, pods_with_data
-from shardwright.platforms.kubernetes.control.volumes import (
+from shardwright.platforms.kubernetes.control.rollout.stopped_sets import refuse_stopped
+from shardwright.platforms.kubernetes.control.rollout.supervisor import PodSupervisor
+from shardwright.platforms.kubernetes.control.rollout.try_modules import end_trial, try_modules
+from shardwright.platforms.kubernetes.control.storage.disk_pods import end_disk_pods
+from shardwright.platforms.kubernetes.control.storage.restores import is_closed, refuse_half_restored
+from shardwright.platforms.kubernetes.control.storage.unreached_data import data_not_reached, pods_with_data
+from shardwright.platforms.kubernetes.control.storage.volumes import (
     adopting_pods,
     changed_claims,
     check_class,
@@ -81,7 +88,6 @@ from shardwright.platforms.kubernetes.control.volumes import (
     used_claims,
     with_volume_consent,
 )
-from shardwright.platforms.kubernetes.control.watch_pods import PodWait, read_pods, read_revisions
 from shardwright.platforms.kubernetes.expose import KEY, refuse_old_engine, refuse_redirection
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.manifests import (
@@ -109,7 +115,7 @@ from shardwright.server.config_lines import values_of
 from shardwright.server.host_drift import HostDrift
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import Access, ClusterSpec
-from shardwright.spec.yaml_lines import read_yaml
+from shardwright.spec.text.yaml_lines import read_yaml
 
 _REMOVED = ("StatefulSet", "PodDisruptionBudget", "NetworkPolicy", "Service", "ConfigMap", "Secret")
 _CONFIGURATION = ("ConfigMap", "Secret")

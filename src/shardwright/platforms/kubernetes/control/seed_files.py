@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from shardwright.errors import ApplyError
 from shardwright.model.process import SERVER
 from shardwright.model.seat import Seat
-from shardwright.platforms.kubernetes.control.api import SECONDS, Api, Object
+from shardwright.platforms.kubernetes.control.client.api import SECONDS, Api, Object
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams, StreamDenied
+from shardwright.platforms.kubernetes.control.client.rights import may_exec
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
-from shardwright.platforms.kubernetes.control.port_forward import PodStreams, StreamDenied
-from shardwright.platforms.kubernetes.control.restores import write_record
-from shardwright.platforms.kubernetes.control.rights import may_exec
-from shardwright.platforms.kubernetes.control.watch_pods import read_pods, selector
+from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods, selector
+from shardwright.platforms.kubernetes.control.storage.restores import write_record
 from shardwright.platforms.seed_files import DIFFERS, STALL_SECONDS
 from shardwright.ports import Clock, RequireLock
 from shardwright.waiting import Wait

@@ -1,0 +1,1 @@
+"""What verbs do so that no data is lost unnoticed: the newest copy leads, keys are counted and saved."""

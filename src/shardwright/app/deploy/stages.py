@@ -1,0 +1,400 @@
+"""The stages of a deploy, for both platforms and all front ends.
+
+Each stage ends on all hosts before the next one starts. So no host is changed before all have passed their checks.
+A preview goes through the same list of stages. It runs those that only check, so it meets the same refusal first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+
+from shardwright.app.data_safety import recovery
+from shardwright.app.data_safety.saved_data import save_moved_data
+from shardwright.app.deploy import server_plan
+from shardwright.app.deploy.idle_imports import importing_when_idle
+from shardwright.app.health.proof import prove
+from shardwright.app.preview import Preview
+from shardwright.app.session import Session
+from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merged
+from shardwright.model.consent import asks_for, missing_consent
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.refusals import as_one, collected, leave_servers_in_reach
+from shardwright.model.report import Finding
+from shardwright.model.run import Command
+from shardwright.model.saved_plan import SavedPlan
+from shardwright.model.seat import Seat
+from shardwright.modes.mode import PlanPreview
+from shardwright.modes.replication.recovery import Recovery
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.module_data import drop_module_commands
+from shardwright.spec.model import Mode
+
+_LATER_IMPORTS = {
+    Mode.CLUSTER: ("shardwright.modes.cluster.control.run", "shardwright.adapters.resp"),
+    Mode.SENTINEL: ("shardwright.modes.sentinel.control.run", "shardwright.adapters.resp"),
+    Mode.STANDALONE: ("shardwright.modes.sentinel.control.run", "shardwright.adapters.resp"),
+}
+"""Large modules that the stages after `inspect` import on first use."""
+_ADOPTED = frozenset({"port-taken", "distribution-service-running", "takeover-unsupported", "takeover-upgrades"})
+"""Refusals of hosts on which somebody else runs the servers. If these answer, `plan` is meant for `apply`."""
+
+
+def deploy(session: Session) -> None:
+    """The verb `deploy`."""
+    Deploy(session).run()
+
+
+def apply(session: Session) -> None:
+    """The verb `apply`."""
+    Deploy(session).apply()
+
+
+def end_without_hosts(session: Session, error: ShardwrightError) -> None:
+    """End a deploy whose front end has lost hosts. Replicas on the other hosts can still take over from theirs."""
+    with suppress(ShardwrightError):  # the error says more
+        session.look()
+    if session.request.dry:
+        recovery.preview_recovery(session, (), error)
+    else:
+        recovery.rescue(session, error, before_change=Session.take_lock)
+    raise error
+
+
+@dataclass(frozen=True, slots=True)
+class _Stage:
+    """What a run does, and what a preview does in its place. Both raise the stage's refusals."""
+
+    run: Callable[[], object]
+    preview: Callable[[], object] = tuple
+
+    @classmethod
+    def check(cls, check: Callable[[], object]) -> _Stage:
+        """A stage that changes nothing is its own preview."""
+        return cls(check, check)
+
+
+@dataclass
+class Deploy:
+    """One deploy: its stages, and what they hand to each other. Its subclasses extend single stages.
+
+    Attributes:
+        session: the run.
+        saved_plan: the reviewed plan that the run carries out.
+        recoveries: what each shard needs, if the run has surveyed their copies.
+        rewritten: the running servers, if any gets a new configuration.
+        losing_modules: those of them whose append-only files need a module that they lose.
+        undecided: whether the user must choose among copies, or consent to a recovery.
+        only_servers: whether a preview has found that somebody else runs the servers.
+    """
+
+    session: Session
+    saved_plan: SavedPlan | None = None
+    recoveries: Sequence[Recovery] = ()
+    rewritten: Sequence[Seat] = ()
+    losing_modules: Sequence[Seat] = ()
+    undecided: bool = False
+    only_servers: bool = False
+
+    def run(self) -> None:
+        """All stages."""
+        self.read_saved_plan()
+        self.session.take_lock()
+        self.install_and_prove()
+
+    def install_and_prove(self) -> None:
+        """The stages that need the lock."""
+        self.install()
+        self.converge()
+        self.restore_spread()
+        self.finish()
+
+    def install(self) -> None:
+        """The stages that end with running servers."""
+        for stage in self._installing_stages():
+            stage.run()
+
+    def apply(self) -> None:
+        """The stages for servers that run. They change no files or packages."""
+        self.read_saved_plan()
+        self.session.take_lock()
+        for stage in self._applying_stages():
+            stage.run()
+        self.converge()
+
+    def _installing_stages(self) -> tuple[_Stage, ...]:
+        return (
+            _Stage(self.inspect, self._preview_inspection),
+            _Stage.check(self.check_saved_plan),
+            _Stage(self.replace_lost_members, self._preview_lost_members),
+            _Stage.check(self.check_running_servers),
+            _Stage(self.prepare_running_servers),
+            _Stage(self.prepare),
+        )
+
+    def _applying_stages(self) -> tuple[_Stage, ...]:
+        return (
+            _Stage.check(self.survey),
+            _Stage(lambda: recovery.promote_first(self.session, self.recoveries), self.check_saved_plan),
+        )
+
+    def preview(self) -> ShardwrightError | None:
+        """Find out what the run would do, and keep that in the session. Returns the error that would end the run."""
+        session, refusal = self.session, None
+        installs = session.installed is not None
+        places = session.site.forecast() if installs else ()
+        session.preview = Preview(session.mode.placement, places)
+        try:
+            for stage in self._installing_stages() if installs else self._applying_stages():
+                stage.preview()
+            self._preview_convergence()
+        except ShardwrightError as error:
+            refusal = error
+        # The steps are shown beside a refusal, too: they help to decide.
+        plan, preview = self._plan, self._preview
+        if isinstance(plan, ServersSilent) and plan.silent < plan.asked:
+            preview = replace(preview, silent=plan.silent)
+        if not isinstance(plan, ShardwrightError):
+            preview = replace(preview, servers=plan)
+        elif not self.undecided:
+            steps, refusal = recovery.preview_recovery(session, self.recoveries, refusal, rescues=self.rescues)
+            preview = replace(preview, recovery=steps, has_data=bool(self.recoveries))
+        session.preview = replace(preview, error=refusal)
+        return refusal
+
+    def read_saved_plan(self) -> None:
+        """Read the reviewed plan, and refuse one that was made for another spec. Contacts nothing."""
+        if (path := self.session.request.plan) is not None:
+            from shardwright.app.deploy.plan_file import load_saved_plan  # most deploys don't need its imports
+
+            self.saved_plan = load_saved_plan(path, self.session.environment)
+
+    def inspect(self) -> None:
+        """Look at all hosts or pods, and refuse what can't be deployed there."""
+        with self._rescuing(), importing_when_idle(_LATER_IMPORTS[self.session.environment.spec.mode]):
+            try:
+                self.session.site.inspect()
+            except PlanError as refusal:
+                raise self._with_other_reasons(refusal) from None
+        self.survey()
+
+    def _preview_inspection(self) -> None:
+        session, refusals = self.session, self._refusals_of_places
+        could_apply = bool(refusals) and not isinstance(self._plan, ShardwrightError)
+        if could_apply and self._is_for_apply:
+            refusals = [e for e in refusals if e.code not in _ADOPTED and not asks_for(e, HazardKind.TAKE_OVER)]
+            self.only_servers = not refusals
+        if refusals:
+            refusal = self._with_other_reasons(merged(refusals, subject="checks"))
+            if could_apply and session.request.command is Command.PLAN:
+                line = session.environment.worded(f"shardwright plan {ENVIRONMENT} --servers-only")
+                refusal.context["to plan for apply, which needs no login on the hosts"] = line
+            raise refusal
+        if not self.only_servers:
+            self.survey()
+
+    def _with_other_reasons(self, refusal: ShardwrightError) -> ShardwrightError:
+        """Add what the servers would refuse in the next run, once the hosts no longer refuse anything."""
+        if not leave_servers_in_reach(refusal.parts) or self.session.site.expected_supervisor() is None:
+            return refusal
+        refusals = self._refusals_of_servers(refusal.parts)
+        return as_one(refusals) if len(refusals) > len(refusal.parts) else refusal
+
+    def survey(self) -> None:
+        """If a server is down, find the newest copy of each shard. Refuse to go on if the user has to decide."""
+        if recovery.needs_survey(self.session):
+            self.recoveries = recovery.survey(self.session)
+            try:
+                recovery.require_decision(self.session, self.recoveries)
+            except PlanError:
+                self.undecided = True
+                raise
+
+    def check_saved_plan(self) -> None:
+        """Refuse a reviewed plan that no longer fits the servers."""
+        session = self.session
+        if self.saved_plan is not None:
+            session.find_servers()
+            with session.context() as context:
+                session.mode.check_saved_plan(context, self.saved_plan)
+
+    def replace_lost_members(self) -> None:
+        """If a machine is dead or retired, let replicas take over from it, and have its members made again elsewhere."""
+        session = self.session
+        if (healing := session.site.healing()) is None or not healing.has_lost_members:
+            return
+        with self._rescuing():
+            healing.replace_lost_members(self.recoveries, partial(recovery.promote_first, session, self.recoveries))
+            session.site.inspect()
+        self.recoveries = recovery.with_work_on_disks(self.recoveries)
+
+    def _preview_lost_members(self) -> None:
+        if (healing := self.session.site.healing()) is None:
+            return
+        members = healing.forecast(self.recoveries)
+        if not members.settled or members.warnings:
+            self.session.preview = replace(self._preview, places=(*self._preview.places, members))
+        if members.errors:
+            raise merged(members.errors, subject="checks")
+
+    def check_running_servers(self) -> None:
+        """Judge the new settings and the plan against the running servers, and raise all refusals as one.
+
+        This must happen before any file is written: a server that restarts reads whatever its file says.
+        """
+        if not self.only_servers and (refusals := self._refusals_of_servers(())):
+            raise as_one(refusals)
+
+    def _refusals_of_servers(self, earlier: Sequence[ShardwrightError]) -> list[ShardwrightError]:
+        session, refusals = self.session, [*earlier]
+        self.rewritten = session.site.rewriting()
+        if self.rewritten:
+            self.losing_modules = server_plan.check_new_files(session, self.rewritten, refusals)
+        supervisor = session.site.expected_supervisor()
+        if supervisor is None and refusals:  # the run ends anyway, so it says what else is known by now
+            supervisor = session.platform.supervisor
+        if supervisor is not None and not self.restores:
+            with collected(refusals):
+                server_plan.check_plan(
+                    session, None if self._has_plan_file else supervisor, knows_options=self.knows_options
+                )
+        return refusals
+
+    def prepare_running_servers(self) -> None:
+        """Make the running servers accept the new password, before any file has it.
+
+        Raises:
+            ShardwrightError: a server accepts none of the passwords, or refused the change. The session keeps the
+                steps before that.
+        """
+        if not self.rewritten:
+            return
+        with self.session.context() as context:
+            assert context.rotation is not None
+            with context.recording_rotation():
+                context.rotation.admit(self.rewritten, self.session.progress)
+            drop_module_commands(self.losing_modules, context)
+
+    def prepare(self) -> None:
+        """Install the engine, write the configuration, and start the servers. The newest copy of each shard leads."""
+        recovery.promote_first(self.session, self.recoveries)
+        with self._rescuing():
+            self.prepare_site(partial(recovery.set_older_aside, self.session, self.recoveries))
+
+    def prepare_site(self, before_start: Callable[[], object]) -> None:
+        """See `Site.prepare`."""
+        self.session.site.prepare(before_start)
+
+    def converge(self) -> None:
+        """Make the servers match the spec, and verify them. If the result is only unhealthy, the report says so."""
+        try:
+            self._converge_once()
+        except ShardwrightError as obstacle:
+            if not self._rescue(obstacle) or obstacle.code not in recovery.SHARD_DOWN:
+                raise
+            self._converge_once()
+
+    def _preview_convergence(self) -> None:
+        plan = self._plan
+        if isinstance(plan, ShardwrightError):
+            if not server_plan.awaits_servers(self.session, plan):
+                raise plan
+        elif refusal := missing_consent(plan.made.hazards, self.session.request.allow, "the plan"):
+            raise refusal
+
+    def restore_spread(self) -> None:
+        """After drains or the loss of a machine, move replicas to one that has come, with a proof after each."""
+        session = self.session
+        if self.saved_plan is not None or self.restores or (healing := session.site.healing()) is None:
+            return
+        if session.proof is not None and session.proof.report.healthy:
+            healing.restore_spread(self.converge)
+
+    def finish(self) -> None:
+        """Do what had to wait for the proof, such as deleting emptied pods. Nothing is done without one."""
+        proof = self.session.proof
+        assert proof is not None
+        if proof.report.healthy:
+            self.session.site.finish(proof)
+
+    @property
+    def rescues(self) -> bool:
+        """Whether replicas are promoted after an error. A reviewed plan has no such steps."""
+        return self.saved_plan is None
+
+    @property
+    def restores(self) -> bool:
+        """Whether the run fills shards from a backup."""
+        return False
+
+    @property
+    def knows_options(self) -> bool:
+        """Whether `install` gets the same options as `converge`."""
+        return True
+
+    def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
+        """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
+        result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
+        save_moved_data(self.session, context, result)
+        prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
+
+    @property
+    def _preview(self) -> Preview:
+        assert self.session.preview is not None
+        return self.session.preview
+
+    @property
+    def _refusals_of_places(self) -> list[ShardwrightError]:
+        return [error for place in self._preview.places for error in place.errors]
+
+    @property
+    def _is_for_apply(self) -> bool:
+        request = self.session.request
+        return request.command is Command.PLAN and HazardKind.TAKE_OVER not in request.allow
+
+    @property
+    def _has_plan_file(self) -> bool:
+        """A plan in a file has only the restarts that the servers' own answers call for."""
+        return self.session.request.out is not None or self.saved_plan is not None
+
+    @cached_property
+    def _plan(self) -> PlanPreview | ShardwrightError:
+        """The plan that a preview shows, or why there is none."""
+        obstacles = [e for e in self._refusals_of_places if self._is_for_apply or not asks_for(e, HazardKind.TAKE_OVER)]
+        try:
+            return server_plan.plan(self.session, restarts=not obstacles and not self._has_plan_file)
+        except ShardwrightError as error:
+            return error
+
+    def _converge_once(self) -> None:
+        self.session.find_servers()
+        with self.session.context() as given, self._keeping_unreached_data(given) as context:
+            self.deploy_servers(context, self.session.findings())
+
+    def _rescue(self, obstacle: ShardwrightError) -> bool:
+        return self.rescues and recovery.rescue(self.session, obstacle)
+
+    @contextmanager
+    def _rescuing(self) -> Iterator[None]:
+        """If a member that is down ends the run, still promote the replicas that can take its place."""
+        try:
+            yield
+        except ShardwrightError as obstacle:
+            self._rescue(obstacle)
+            raise
+
+    @contextmanager
+    def _keeping_unreached_data(self, context: RunContext) -> Iterator[RunContext]:
+        """Neither take nor ask for the consent to lose a shard while the platform may have its data."""
+        platform = self.session.platform
+        if HazardKind.LOSES_SHARD in context.allowed and platform.unreached_data():
+            context = replace(context, allowed={*context.allowed} - {HazardKind.LOSES_SHARD})
+        try:
+            yield context
+        except PlanError as error:
+            if asks_for(error, HazardKind.LOSES_SHARD) and (refusal := platform.unreached_data()):
+                raise refusal from None
+            raise

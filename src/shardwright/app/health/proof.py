@@ -1,0 +1,63 @@
+"""`prove`: completes a mode's verification with what only the platform and the record of keys can add."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from shardwright.app.data_safety.files_aside import report_files_aside
+from shardwright.app.data_safety.missing_keys import with_missing_keys
+from shardwright.app.health.silence_causes import with_silence_causes
+from shardwright.app.session import Session
+from shardwright.model.report import Finding, Report, Severity
+from shardwright.model.seat import Seat
+from shardwright.modes.mode import RunResult
+
+
+@dataclass(frozen=True, slots=True)
+class _Proof:
+    """A `RunResult` whose report also has the findings of the platform."""
+
+    report: Report
+    changed: bool
+    fingerprint: str
+    steps: tuple[str, ...]
+    identities: Mapping[Seat, str]
+
+
+def prove(session: Session, result: RunResult, *, restored: bool = False, surveyed: bool = False) -> None:
+    """Keep the result of a verification as the session's proof, once the way of clients to the servers is checked, too.
+
+    `restored`: whether the run has filled shards from a backup, so that earlier numbers of keys no longer count.
+    `surveyed`: whether it had a reason to compare the copies, so that servers may keep files aside.
+    """
+    findings = (*result.report.findings, *session.platform.client_findings(result.report, wait=True))
+    if session.installed is not None:
+        findings += session.installed.outside_findings(replace(result.report, findings=findings))
+    if surveyed and session.installed is not None:
+        findings += report_files_aside(session, marks=True)
+    findings += tuple(_new_ca(session, result.report))
+    report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)
+    report = with_silence_causes(session.platform, report)
+    session.proof = _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
+
+
+def _new_ca(session: Session, report: Report) -> Iterator[Finding]:
+    """Say that shardwright has made a CA, until a deploy with it is proved."""
+    tls = session.environment.spec.tls
+    certificates = session.environment.certificates if tls is not None and session.verb.installs else None
+    if tls is None or certificates is None or not certificates.ca_key:
+        return
+    from shardwright.adapters.certificate_files import NEW_CA  # slow to import
+
+    mark = Path(tls.own, NEW_CA)
+    if not mark.exists():
+        return
+    text = f"a new CA was made for this cluster; its key is only in {certificates.ca_key}"
+    hint = "keep a copy of that directory: without it, nobody can deploy to the cluster from another machine or from CI"
+    yield Finding("tls-new-ca", Severity.INFO, "tls", text, hint)
+    if report.healthy:
+        with suppress(OSError):  # then the next deploy says it again
+            mark.unlink()

@@ -1,0 +1,77 @@
+"""The use case `status`: looks at the deployment once. Writes nothing, not even a canary key or a record."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from shardwright.app.data_safety.missing_keys import with_missing_keys
+from shardwright.app.data_safety.unfinished_restore import closed, keeps_clients_out, locked_out, unfinished_findings
+from shardwright.app.health.silence_causes import with_silence_causes
+from shardwright.app.session import Session
+from shardwright.errors import ObservationError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.report import Finding, Report, Severity
+from shardwright.report.causes import causes_first
+
+_OF_A_RESTORE = ("restore-unfinished", "user-unlike", "users-differ", "replication-password", "replication-login")
+"""While a restore keeps clients out, the logins are its own. Only that restore may change them back."""
+
+
+def status(session: Session) -> Report:
+    """Report what one look at the servers finds. Causes come first. A silent server is a finding, not an error."""
+    try:
+        report = _look(session)
+    except ObservationError as error:
+        if error.code != "password-refused" or not keeps_clients_out(session):
+            raise
+    else:
+        if _any_answers(report) or not keeps_clients_out(session):
+            return report
+    session.use(closed(session.environment), session.platform)
+    report = _look(session)
+    others = (finding for finding in report.findings if finding.code not in _OF_A_RESTORE)
+    return session.told(replace(report, findings=(locked_out(session.environment.spec.name), *others)))
+
+
+def _look(session: Session) -> Report:
+    with session.context() as context:
+        report = session.mode.status(context)
+        restoring = unfinished_findings(session, context.transport) if _any_answers(report) else ()
+    report = replace(report, findings=(*restoring, *session.platform.findings(), *causes_first(report.findings)))
+    if not all(shard.primary is not None and shard.primary.role == "primary" for shard in report.shards):
+        from shardwright.app.data_safety.recovery import (  # only a shard without a primary needs it
+            copy_findings,
+            survey,
+        )
+
+        copies = copy_findings(survey(session, disks=False))
+        report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))
+    report = with_silence_causes(session.platform, report)
+    clients = session.platform.client_findings(report, wait=False)
+    return session.told(with_missing_keys(session, replace(report, findings=(*report.findings, *clients))))
+
+
+def _waiting_guards(session: Session) -> Iterator[Finding]:
+    """Why guards keep their servers down. It logs in only on hosts that are up: they refuse the server's port."""
+    from shardwright.app.data_safety.files_aside import look_at_disks  # only a shard without a primary needs them
+    from shardwright.modes.replication.control.survey import stopped_servers
+    from shardwright.modes.replication.survey import NO_SERVER
+
+    with session.context() as context:
+        stopped = stopped_servers(session.environment.servers.nodes, context.transport, timeout=1.0)
+    if not stopped:
+        return
+    refusing = [seat for seat, silence in stopped.items() if silence.reason in NO_SERVER]
+    # If all hosts are up and nothing listens, the deployment is stopped, or was never made. That is worth no logins.
+    hosts = {seat.host for seat in refusing} if len(refusing) < len(session.environment.servers.nodes) else set()
+    for seat, disk in look_at_disks(session, hosts).items():
+        if seat not in stopped or not disk.waiting:
+            continue
+        hint = f"bring back the missing members. If you can't:  shardwright deploy {ENVIRONMENT}  shows how to proceed"
+        yield Finding("shard-silent", Severity.ERROR, seat.name, f"the guard keeps {seat} down: {disk.waiting}", hint)
+
+
+def _any_answers(report: Report) -> bool:
+    rows = (row for shard in report.shards for row in (shard.primary, *shard.replicas))
+    return any(row is not None and row.role != "silent" for row in rows)

@@ -1,0 +1,1 @@
+"""Reads the options of a run, for all front ends."""

@@ -1,0 +1,135 @@
+"""`parse_request`: reads the options of a verb, and checks that they fit together.
+
+A consent permits; it never chooses what is done. The one exception is kept for released command lines: see
+`_kind_of_restore`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from shardwright.app.options.table import OPTIONS, without_unset
+from shardwright.app.request import Into, Request
+from shardwright.app.verbs import LIVE_SOURCE, SOURCE_TLS, VERBS
+from shardwright.errors import PlanError, unchanged
+from shardwright.imports.source_url import is_url, read_url, refuse_login
+from shardwright.model.backup_place import Remote
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.run import Command
+
+if TYPE_CHECKING:
+    from shardwright.spec.model import ClusterSpec
+
+
+def parse_request(command: Command, given: Mapping[str, object], *, dry: bool = False) -> Request:
+    """Read the options of a verb, and check that they fit together.
+
+    Args:
+        command: the verb.
+        given: values by name, as text or as Python values. Unset ones, and names that the verb lacks, are ignored.
+        dry: whether to only show what would be done.
+
+    Raises:
+        ShardwrightError: a value is not valid, or options contradict each other.
+    """
+    with unchanged():
+        given = without_unset(given)
+        names = [name for name in VERBS[command].options if name in given]
+        values = {name: OPTIONS[name].read(name, given[name]) for name in names}
+        request = Request(command, dry or command is Command.PLAN, **values)
+        if command is Command.BACKUP:
+            _check_backup(request)
+        if command is Command.IMPORT and not request.sources:
+            raise PlanError("option-refused", "the source of the import is missing", hint="--data sources=FILE.rdb")
+        if command is Command.IMPORT:
+            _check_live_source(request, [name for name in LIVE_SOURCE if values.get(name, False) is not False])
+        if command is Command.RESTORE or request.from_backup is not None or request.into is not None:
+            return _restore(request)
+        return request
+
+
+def _check_backup(request: Request) -> None:
+    if request.to is None:
+        raise PlanError("option-refused", "the directory of the backups is missing", hint="--data to=DIRECTORY")
+    if request.keep == 0:
+        raise PlanError("keep-invalid", "keep is '0', wanted 1 or more backups", hint="--data keep=7")
+    if request.keep_copies == 0:
+        raise PlanError("keep-invalid", "keep_copies is '0', wanted 1 or more copies", hint="--data keep_copies=7")
+    if request.keep_copies and (request.via or not request.copy_to):
+        text = "keep_copies is for copies that this machine makes with restic or rclone"
+        raise PlanError("option-refused", text, hint="leave out keep_copies; or give copy_to without via")
+    for name in ("resume", "group"):
+        if getattr(request, name) and isinstance(request.to, Remote):
+            text = f"{name} is for backups in a directory, but these go to {request.to.program}"
+            raise PlanError("option-refused", text, hint=f"leave out {name}; or back up to a directory, with copy_to")
+
+
+def _check_live_source(request: Request, given: list[str]) -> None:
+    """Refuse options that would be ignored. `given`: those of `LIVE_SOURCE` that are set."""
+    if not any(map(is_url, request.sources)):
+        for source in request.sources:
+            if not os.path.exists(os.path.expanduser(source)):
+                refuse_login(source)
+        unused = dict.fromkeys(given, "the source is a file")
+    elif len(request.sources) > 1:
+        text = "an import takes one URL, and no other source beside it"
+        raise PlanError("option-refused", text, hint="put all addresses of the source into one URL, with commas")
+    else:
+        url = read_url(request.sources[0])
+        rules = (
+            (not url.tls, SOURCE_TLS, "the URL does not begin with rediss://"),
+            (request.source_cert is None, ("source_key",), "source_cert is missing"),
+            (not url.primary_name, ("sentinel_password_file",), "the URL names no primary of Sentinels"),
+            (request.lift_fence, ("cut_over", "writers_stopped", "follow"), "lift_fence copies nothing"),
+        )
+        unused = {name: why for applies, names, why in rules if applies for name in names if name in given}
+    for name, why in unused.items():
+        raise PlanError("option-refused", f"{name} has no effect, because {why}", hint=f"leave out {name}")
+
+
+def _restore(request: Request) -> Request:
+    if request.from_backup is None:
+        text = "the directory of the backups is missing"
+        raise PlanError("option-refused", text, hint="--data from_backup=DIRECTORY")
+    if request.plan is not None:
+        raise PlanError("option-refused", "a saved plan does not cover a restore", hint="leave out plan")
+    into = request.into or _kind_of_restore(request)
+    if request.chooses_keys and into is not Into.RUNNING:
+        name = "shard" if request.shard else "keys"
+        text = f"{name} chooses keys for a cluster that runs, but this restore is into {into}"
+        raise PlanError("option-refused", text, hint=f"leave out {name}")
+    if into is Into.RUNNING:
+        return replace(request, command=Command.RESTORE, into=into)
+    remount = request.command is Command.RESTORE and HazardKind.ADOPTS_MOUNT in request.allow
+    return replace(request, command=Command.DEPLOY, into=into, remount=remount)
+
+
+def _kind_of_restore(request: Request) -> Into:
+    """The kind of a restore without `into`. Released versions took it from the consents."""
+    running = request.command is Command.RESTORE and (
+        request.chooses_keys or HazardKind.SERVES_PARTIAL_DATA in request.allow
+    )
+    if HazardKind.LOSES_SHARD not in request.allow:
+        return Into.RUNNING if running else Into.NEW
+    if running:
+        text = "loses-shard finds the lost shards itself"
+        raise PlanError("option-refused", text, hint="leave out shard, keys and serves-partial-data")
+    return Into.LOST_SHARDS
+
+
+def check_confirmations(request: Request, spec: ClusterSpec) -> None:
+    """Refuse a removal or a drill that is confirmed with another name than the cluster's.
+
+    Raises:
+        PlanError: ``confirmation-differs``, ``drill-unconfirmed``.
+    """
+    if request.confirm_data not in (None, spec.name):
+        text = f"confirm_data is {request.confirm_data!r}, and this cluster is {spec.name!r}"
+        raise PlanError("confirmation-differs", text, hint=f"to delete its data: --data confirm_data={spec.name}")
+    if request.command is Command.DRILL and request.confirm_drill != spec.name:
+        found = "without a consent" if request.confirm_drill is None else f"confirm_drill is {request.confirm_drill!r}"
+        hint = f"drills disrupt clients, so use staging; to confirm: --data confirm_drill={spec.name}"
+        raise PlanError("drill-unconfirmed", f"a drill breaks {spec.name} on purpose: {found}", hint=hint)

@@ -1,0 +1,1 @@
+"""The verbs `monitoring` and `targets`."""

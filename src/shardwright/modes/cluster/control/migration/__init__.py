@@ -1,0 +1,1 @@
+"""Moves slots between primaries: key by key, or with the atomic migration of Valkey or Redis."""

@@ -1,0 +1,1 @@
+"""The repairs that are possible while some nodes are unreachable."""

@@ -1,0 +1,79 @@
+"""Promotes a replica while other members may be silent."""
+
+from __future__ import annotations
+
+from shardwright.model.plan import Phase, Promote, Until
+from shardwright.model.progress import PhaseProgress
+from shardwright.model.seat import Seat
+from shardwright.modes.cluster.control.observation.observe import observe, read_state
+from shardwright.modes.cluster.control.phases.apply import PhaseSender
+from shardwright.modes.cluster.control.phases.elections import AGAIN
+from shardwright.modes.cluster.control.phases.refused_steps import refused_error
+from shardwright.modes.cluster.domain_losses import has_votes
+from shardwright.modes.cluster.election_times import failover_limit
+from shardwright.modes.cluster.merge_views import merge_views
+from shardwright.modes.cluster.observation import Role
+from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.phase_frame import timed_out
+from shardwright.modes.replication.control.disk_cause import LOOK_CLOSER
+from shardwright.modes.run_context import RunContext
+from shardwright.server.error_replies import RefusalReason
+from shardwright.waiting import Wait
+
+
+def promote(topology: Topology, context: RunContext, seat: Seat, *, deposes: bool) -> None:
+    """See `Mode.promote`. The primaries vote if most of them run; each promotion adds one to them."""
+    state = read_state(topology, context.transport)
+    node = state.nodes.get(seat)
+    if node is None or node.role is Role.PRIMARY:
+        return
+    primary = state.by_id.get(node.primary_id) if node.primary_id else None
+    if primary is not None and not deposes:
+        return
+    former = next((owner for owner in state.strangers if owner.id == node.primary_id), None)
+    voted = former is not None and bool(former.slots) and has_votes(state)
+    phase = Phase("promote a replica", (Promote(seat, voted=voted),), Until.PROMOTED, failover_limit(topology))
+    with context.frame.running(phase, str(seat), stepwise=True) as progress:
+        _ask_until_promoted(seat, phase, state, context, progress)
+
+
+def _ask_until_promoted(
+    seat: Seat, phase: Phase, before: ClusterState, context: RunContext, progress: PhaseProgress
+) -> None:
+    """Send the phase's step, and repeat it after `AGAIN` seconds: an election can fail."""
+    sender, clock = PhaseSender(phase, before, context), context.clock
+    asked = None
+    for waited in Wait(clock, phase.limit, 0.1):
+        lack = _lack(seat, before, _state_of_answering(before, context))
+        if not lack:
+            return
+        is_due = asked is None or clock.now() - asked > AGAIN
+        # No look follows the last one, so that one asks for nothing.
+        if is_due and waited < phase.limit:
+            asked = clock.now()
+            refusals = [r for r in sender.send() if not r.lost and r.reason is not RefusalReason.NOT_A_REPLICA]
+            if refusals:
+                raise refused_error(phase, refusals)
+        progress.tell(lack)
+    progress.result = lack
+    raise timed_out(phase.name, phase.limit, lack, LOOK_CLOSER)
+
+
+def _state_of_answering(before: ClusterState, context: RunContext) -> ClusterState:
+    """Leaves out the silent nodes: each look would wait for them."""
+    return merge_views(observe(context.transport, before.nodes, ["dir"]))
+
+
+def _lack(seat: Seat, before: ClusterState, state: ClusterState) -> str:
+    """What is missing until the replica, or another one that was elected meanwhile, has replaced its primary."""
+    former = before.nodes[seat].primary_id
+    replicas = [other for other, node in before.nodes.items() if node.primary_id == former and other in state.nodes]
+    heir = next((state.nodes[other] for other in replicas if state.nodes[other].role is Role.PRIMARY), None)
+    if heir is None:
+        return f"{seat} is not the primary yet"
+    for node in state.nodes.values():
+        lines = (node.view.myself, *node.view.peers)
+        if heir.id in node.knows - node.cut and any(line.id == former and line.slots & heir.slots for line in lines):
+            return f"{node.seat} does not know yet that {heir.seat} is the primary"
+    return ""

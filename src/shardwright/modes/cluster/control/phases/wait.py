@@ -1,0 +1,449 @@
+"""Waits for the end conditions of phases.
+
+Each wait has a time limit, and reports which nodes did not meet the condition.
+
+Each wait asks only what its condition needs. The size of a full look grows with the square of the number of nodes. So a
+wait for `WHOLE` takes one only when every node passes a short check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from shardwright.model.endpoint import NodeId
+from shardwright.model.plan import (
+    AddSlots,
+    Configure,
+    CopyFunctions,
+    ForceFullResync,
+    Forget,
+    Meet,
+    Phase,
+    Replicate,
+    Reset,
+    SetEpoch,
+    Until,
+)
+from shardwright.model.progress import Moment, ProgressEvent
+from shardwright.model.seat import Seat
+from shardwright.model.slot_steps import MigrateSlots, NameOwner
+from shardwright.model.slots import SlotSet
+from shardwright.model.wire import Silence
+from shardwright.model.wording import count
+from shardwright.modes.cluster.announcements import announced
+from shardwright.modes.cluster.control.observation.observe import TIMEOUT, read_state
+from shardwright.modes.cluster.control.phases.apply import PhaseSender
+from shardwright.modes.cluster.control.phases.join_wait import JoinWait
+from shardwright.modes.cluster.control.phases.restart import ROLLING, RestartWait
+from shardwright.modes.cluster.drained_nodes import awaiting_drain, leader_in
+from shardwright.modes.cluster.lacks import Lack
+from shardwright.modes.cluster.merge_views import picture
+from shardwright.modes.cluster.observation import PeerView
+from shardwright.modes.cluster.parsing import parse_peer
+from shardwright.modes.cluster.plan.gossip_repair import plan_reattach
+from shardwright.modes.cluster.plan.open_slots import misses_owner
+from shardwright.modes.cluster.replication_histories import awaits_other_history, would_resync_partially
+from shardwright.modes.cluster.state import ClusterState, NodeState
+from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.replication.control.loop_watch import LoopWatch
+from shardwright.modes.replication.control.server_work import ServerWork
+from shardwright.modes.replication.control.stopped_servers import Downtime
+from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.watch_first_server import SettingsTrial
+from shardwright.ports import Answer, Command
+from shardwright.server.replies import Unreadable, text_of
+from shardwright.server.settings_diff import differing_settings
+from shardwright.waiting import Wait
+
+SHORTEST, LONGEST = 0.05, 1.0
+"""Minimum and maximum seconds between two looks of a wait."""
+REST = 0.002
+"""Seconds of pause for each node that will be asked again: about ten times the cost of asking it."""
+
+Unmet = Mapping[Seat, str]
+"""What each node still lacks to meet the condition."""
+
+
+@dataclass(frozen=True, slots=True)
+class WaitResult:
+    """The result of a wait.
+
+    Attributes:
+        state: the last state; None if the condition needed no full look.
+        unmet: what nodes still lack; empty if the condition holds.
+        work: the load or copy that was unfinished at the end, in words.
+    """
+
+    state: ClusterState | None
+    unmet: Unmet
+    work: str = ""
+
+
+class PhaseWait:
+    """Waits for the end conditions of phases, and sends repairs when a wait stalls."""
+
+    def __init__(self, topology: Topology, context: RunContext) -> None:
+        self._topology = topology
+        self._means = context
+        self._transport = context.transport
+        self._clock = context.clock
+        self._progress = context.progress
+        self._seats = list(topology.nodes)
+
+    def wait(self, phase: Phase, before: ClusterState, retry: Callable[[], bool]) -> WaitResult:
+        """Wait until the condition of `phase` holds or its time limit is over.
+
+        Args:
+            phase: the phase that was sent.
+            before: the state that the phase was planned on.
+            retry: called before each look; sends postponed steps again, and returns whether any are left.
+        """
+        work = ServerWork(self._transport, ())
+        wait = Wait(self._clock, phase.limit, SHORTEST, LONGEST, self._progress, phase.name, work)
+        joining = JoinWait(self._topology, phase, before, self._transport, self._clock)
+        returning = RestartWait(self._topology, phase, before)
+        trial = SettingsTrial(phase, before.views, self._clock)
+        downtime = Downtime(self._transport, self._clock)
+        loops = LoopWatch(before.views, self._transport, self._clock)
+        copies = phase.until in (Until.REPLICATING, Until.WHOLE)
+        try:
+            for _ in wait:
+                pending = retry()
+                joining.rests = wait.has_work
+                state, unmet = self._check(phase, before, joining, returning, trial)
+                if not unmet and not pending:
+                    return WaitResult(state, {})
+                if copies and downtime.is_too_long(unmet):
+                    break
+                if (copies or phase.until in (Until.RESTARTED, Until.READY)) and loops.sees_loop():
+                    break
+                self._tell(wait, unmet)
+                work.seats = self._with_their_shards(unmet)
+                wait.pause = min(max(SHORTEST, REST * len(unmet)), LONGEST)
+            unmet = unmet or dict.fromkeys(self._seats[:1], "a step could not be sent")
+            return WaitResult(state, unmet, wait.with_work(""))
+        finally:
+            self._repair(phase, before, joining.plan_restore_phase())
+
+    def _repair(self, phase: Phase, before: ClusterState, repair: Phase | None) -> None:
+        """Send a repair, which helps the servers finish. Refused steps are reported, but the wait continues."""
+        if repair is None:
+            return
+        said = f"{repair.name}: {count(len(repair.steps), 'step')}"
+        self._progress(ProgressEvent(Moment.WAITING, phase.name, said))
+        for refusal in PhaseSender(repair, before, self._means).send():
+            said = f"{repair.name}: {refusal.step}: {refusal.message}"
+            self._progress(ProgressEvent(Moment.WAITING, phase.name, said))
+
+    def _with_their_shards(self, unmet: Unmet) -> list[Seat]:
+        """Only the primary knows how far the snapshot for its replica is."""
+        shards = (shard for shard in self._topology.shards if any(seat in unmet for seat in shard.members))
+        return [seat for shard in shards for seat in shard.members]
+
+    def _tell(self, wait: Wait, unmet: Unmet) -> None:
+        total = len({*self._seats, *unmet})
+        first = next(iter(unmet.items()), None)
+        detail = f"{first[0]}: {first[1]}" if first else ""
+        wait.tell(detail, total - len(unmet), total)
+
+    def _check(
+        self, phase: Phase, before: ClusterState, joining: JoinWait, returning: RestartWait, trial: SettingsTrial
+    ) -> tuple[ClusterState | None, Unmet]:
+        if phase.until is Until.INTRODUCED:
+            lacks = self._introduced(phase, before)
+            self._repair(phase, before, joining.introduce_again(lacks) if lacks else None)
+            return None, lacks
+        if phase.until is Until.WHOLE:
+            return self._whole(phase, before, joining)
+        if phase.until in ROLLING:
+            if away := returning.not_back(self._transport):
+                return None, away
+            state = read_state(self._topology, self._transport)
+            alone = phase.until is Until.STARTED
+            lacks = returning.lacks(state, {} if alone else not_whole(self._topology, state))
+            late = phase.until is Until.HANDED_OVER and returning.failovers_done(state)
+        else:
+            state = read_state(self._topology, self._transport)
+            lacks = _CHECKS[phase.until](phase, self._topology, state)
+            lacks = trial.lacks(state.views, lacks) if phase.until is Until.TESTED else lacks
+            late = phase.until is Until.MOVED or (phase.until is Until.FAILED_OVER and returning.failovers_done(state))
+        if late:
+            self._repair(phase, before, plan_reattach(phase, before, state))
+        # A former primary tells the others about its new role slowly, at a pace set by the node timeout.
+        if late and (repair := joining.refresh(lacks)):
+            self._repair(phase, before, repair)
+            joining.repaired()
+        return state, lacks
+
+    def _whole(self, phase: Phase, before: ClusterState, joining: JoinWait) -> tuple[ClusterState | None, Unmet]:
+        lacks: Unmet = joining.lacking()
+        state: ClusterState | None = None
+        if not lacks:
+            self._repair(phase, before, joining.plan_restore_phase())
+            state = read_state(self._topology, self._transport)
+            lacks = not_whole(self._topology, state)
+            joining.recheck(lacks)
+        if lacks and (repair := joining.repair()):
+            self._repair(phase, before, repair)
+            joining.repaired()
+        return state, lacks
+
+    def _introduced(self, phase: Phase, before: ClusterState) -> Unmet:
+        pairs = [(step.node, step.peer) for step in phase.steps if isinstance(step, Meet)]
+        wanted: dict[Seat, set[Seat]] = {}
+        for node, peer in pairs:
+            wanted.setdefault(node, set()).add(peer)
+            wanted.setdefault(peer, set()).add(node)
+        asked: Command = ("CLUSTER", "NODES")
+        answers = self._transport.ask({seat: [asked] for seat in wanted}, timeout=TIMEOUT)
+        unmet = {}
+        for seat, peers in wanted.items():
+            missing = _missing(answers[seat], [before.nodes[peer] for peer in sorted(peers)])
+            if missing:
+                unmet[seat] = missing
+        return unmet
+
+
+def _missing(answer: Answer, peers: list[NodeState]) -> str:
+    """The `peers` that CLUSTER NODES does not list at their current addresses, in words. Parses only their lines."""
+    if isinstance(answer, Silence):
+        return f"{answer.reason}: {answer.detail}"
+    try:
+        lines = {line[:40]: line for line in text_of(answer[0]).splitlines()}
+        seen = {peer.id: parse_peer(lines[peer.id].split(" ")) for peer in peers if peer.id in lines}
+    except Unreadable as error:
+        return str(error)
+    lacking = [str(p.seat) for p in peers if p.id not in seen or not _placed(seen[p.id], p)]
+    return f"does not know {', '.join(lacking)}" if lacking else ""
+
+
+def _placed(peer: PeerView, node: NodeState) -> bool:
+    """Whether the peer is listed at the node's address.
+
+    Compares bus ports, because the listed client port depends on the connection.
+    """
+    return not peer.handshake and (peer.address, peer.bus_port) == (node.view.address, node.view.myself.bus_port)
+
+
+def not_whole(topology: Topology, state: ClusterState) -> Unmet:
+    """What each node lacks for the cluster to match the topology, by every node's own view. Empty if it matches."""
+    ids = {node: state.nodes[node].id for node in topology.nodes if node in state.nodes}
+    unmet: dict[Seat, str] = {e: f"{s.reason}: {s.detail}" for e, s in state.silences.items()}
+    for seat, node_id in ids.items():
+        node = state.nodes[seat]
+        linked = node.knows - node.cut - node.misplaced
+        strange = [str(e) for e, i in ids.items() if i != node_id and i not in linked]
+        if strange:
+            unmet[seat] = f"has no link to {', '.join(strange[:3])}" + (" and others" if len(strange) > 3 else "")
+        elif not node.view.cluster_ok:
+            unmet[seat] = Lack.NOT_OK
+        elif not node.view.primary_link_up or node.view.syncing:
+            unmet[seat] = Lack.UNLINKED
+    later = awaiting_drain(topology, state)
+    unmet |= {e: Lack.NOT_OK for e in later if not state.nodes[e].view.cluster_ok and e not in unmet}
+    for shard in topology.shards:
+        members = [state.nodes[n] for n in shard.members if n in state.nodes]
+        leader = leader_in(shard, state)
+        for member in members:
+            placed = leader is not None and (member.seat == leader or member.primary_id == state.nodes[leader].id)
+            if not placed and member.seat not in later:
+                unmet.setdefault(member.seat, f"has not taken its role in {shard.name} yet")
+    if not unmet and state.uncovered:
+        unmet[topology.nodes[0]] = f"{len(state.uncovered):,} slots have no owner"
+    if not unmet and not state.agreed:
+        others = {stranger.id for stranger in state.strangers}
+        own_words = {line for node in state.nodes.values() for line in picture(node.view) if line[0] == node.id}
+        pictures = {e: picture(n.view, others) for e, n in state.nodes.items()}
+        unmet = {e: "has outdated information about other nodes" for e, seen in pictures.items() if seen != own_words}
+    return unmet or _unknown_hostnames(state)
+
+
+def _unknown_hostnames(state: ClusterState) -> Unmet:
+    """Nodes that would send clients to `?`. They learn a hostname only from a ping of its node, seconds after they met."""
+    named = {node.id: seat for seat, node in state.nodes.items() if node.view.myself.hostname}
+    return {
+        seat: f"does not know the hostname of {named[peer.id]} yet"
+        for seat, node in state.nodes.items()
+        if node.view.settings.get("cluster-preferred-endpoint-type") == "hostname"
+        for peer in node.view.peers
+        if peer.id in named and not peer.hostname
+    }
+
+
+def _announced(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    """Servers that do not announce their new address yet, and linked peers that have not learned it.
+
+    Peers without a link are not checked: they learn the address from a later MEET.
+    """
+    unmet: dict[Seat, str] = {}
+    for step in phase.steps:
+        node = state.nodes.get(step.node)
+        if node is None:
+            unmet[step.node] = "does not answer"
+        elif isinstance(step, Configure):
+            if (now := announced(node.view.myself, step.setting)) != step.value:
+                unmet[step.node] = f"announces {now or 'nothing'}, wanted {step.value}"
+                continue
+            reached = node.knows - node.cut - node.misplaced
+            told = (other.view for other in state.nodes.values() if other.id in reached)
+            late = (
+                v.seat for v in told for p in v.peers if p.id == node.id and announced(p, step.setting) != step.value
+            )
+            unmet |= dict.fromkeys(late, f"has not heard yet that {step.node} is at {step.value}")
+    return unmet
+
+
+def _prepared(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    unmet = dict(_configured(phase, _topology, state))
+    for step in phase.steps:
+        node = state.nodes.get(step.node)
+        if node is None:
+            unmet[step.node] = "does not answer"
+        elif isinstance(step, SetEpoch) and not node.view.myself.epoch:
+            unmet[step.node] = "has no config epoch of its own"
+        elif isinstance(step, AddSlots) and step.slots - node.slots:
+            unmet[step.node] = f"lacks {len(step.slots - node.slots):,} of its slots"
+    return unmet
+
+
+def _configured(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    unmet: dict[Seat, str] = {}
+    for step in phase.steps:
+        if not isinstance(step, Configure):
+            continue
+        node = state.nodes.get(step.node)
+        if node is None:
+            unmet[step.node] = "does not answer"
+            continue
+        view = node.view
+        # The guard may release a replica at the same time, with the configured delay. Any delay that ends will do.
+        if step.temporary and step.setting == COPY_DELAY and COPY_DELAY in view.settings and not is_held(view):
+            continue
+        if differing_settings({step.setting: step.value}, view.settings, view.product, view.version):
+            unmet[step.node] = f"{step.setting} is {view.settings.get(step.setting)!r}, wanted {step.value!r}"
+        elif step.setting == "appendonly" and step.value == "yes" and (not view.aof_enabled or view.load.rewrite):
+            unmet[step.node] = "is still writing its first append-only file"
+    return unmet
+
+
+def _writable(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
+    down = (step.node for step in phase.steps if not state.nodes[step.node].view.cluster_ok)
+    return _configured(phase, topology, state) or dict.fromkeys(down, Lack.NOT_OK)
+
+
+def _copied(_phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    copying = [seat for seat, node in state.nodes.items() if awaits_other_history(node, state)]
+    late = "has not copied its primary (if it can't, run CLUSTER RESET HARD on it)"
+    return dict.fromkeys(copying, late) | dict.fromkeys(state.silences, "does not answer")
+
+
+def _resync_forced(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    steps = [
+        step
+        for step in phase.steps
+        if isinstance(step, ForceFullResync) and {step.node, step.primary} <= {*state.nodes}
+    ]
+    still = [step for step in steps if would_resync_partially(state.nodes[step.node], state.nodes[step.primary])]
+    return {step.node: f"could still resync partially with {step.primary}" for step in still}
+
+
+def _replicating(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    unmet: dict[Seat, str] = {}
+    for step in phase.steps:
+        node = state.nodes.get(step.node)
+        if isinstance(step, Replicate) and (node is None or node.primary_id != step.primary_id):
+            unmet[step.node] = f"does not replicate {step.primary} yet"
+    return unmet
+
+
+def _owner_known(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    steps = [step for step in phase.steps if isinstance(step, NameOwner) and step.node in state.nodes]
+    late = [step for step in steps if misses_owner(state.nodes[step.node], step.slot, step.owner_id)]
+    return {step.node: f"does not list {step.owner} as the owner of slot {step.slot}" for step in late}
+
+
+def _closed(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    touched = SlotSet.of(*(slot for step in phase.steps if (slot := getattr(step, "slot", None)) is not None))
+    still = [slot for slot in state.open_slots if slot.slot in touched]
+    return {end: f"slot {s.slot} is open" for s in still for end in (s.source, s.target) if end is not None}
+
+
+def _failed_over(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
+    following = {step.node for step in phase.steps if (n := state.nodes.get(step.node)) is None or not n.slots}
+    return dict.fromkeys(following, "is not the primary yet") or not_whole(topology, state)
+
+
+def _promoted(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    unmet: dict[Seat, str] = {}
+    for step in phase.steps:
+        node = state.nodes.get(step.node)
+        if node is None or not node.slots:
+            unmet[step.node] = "is not the primary yet"
+        elif any(stranger.slots & node.slots for stranger in state.strangers):
+            unmet[step.node] = "is not known to all nodes as the primary yet"
+    return unmet
+
+
+def _moved(phase: Phase, topology: Topology, state: ClusterState) -> Unmet:
+    """Every node must know the new owners, because clients may ask any node."""
+    moved: dict[NodeId, SlotSet] = {}
+    for step in phase.steps:
+        if isinstance(step, MigrateSlots):
+            moved[step.target_id] = moved.get(step.target_id, SlotSet()) | step.slots
+    unmet: dict[Seat, str] = {}
+    for node in topology.nodes:
+        seen = state.nodes.get(node)
+        if seen is None:
+            unmet[node] = "does not answer"
+            continue
+        listed = {peer.id: peer.slots for peer in (seen.view.myself, *seen.view.peers)}
+        late = sum(len(slots - listed.get(target, SlotSet())) for target, slots in moved.items())
+        if late:
+            unmet[node] = f"still assigns {late:,} of the moved slots to their old owner"
+    return unmet
+
+
+def _loaded(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    steps = [step for step in phase.steps if isinstance(step, CopyFunctions) and step.node in state.nodes]
+    lacking = {s.node: {*s.libraries} - state.nodes[s.node].view.functions.keys() for s in steps}
+    return {node: f"lacks the functions {', '.join(sorted(names))}" for node, names in lacking.items() if names}
+
+
+def _forgotten(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    gone = {step.id for step in phase.steps if isinstance(step, Forget)}
+    return {e: f"lists {s.id[:8]}" for s in state.strangers if s.id in gone for e in s.known_by}
+
+
+def _empty(phase: Phase, _topology: Topology, state: ClusterState) -> Unmet:
+    unmet: dict[Seat, str] = {}
+    for step in phase.steps:
+        node = state.nodes.get(step.node)
+        if (
+            step.node not in state.resting
+            and isinstance(step, Reset)
+            and (node is None or node.knows or node.view.keys)
+        ):
+            unmet[step.node] = "is not reset yet"
+    return unmet
+
+
+_CHECKS: Mapping[Until, Callable[[Phase, Topology, ClusterState], Unmet]] = {
+    Until.ANNOUNCED: _announced,
+    Until.PREPARED: _prepared,
+    Until.RESYNC_FORCED: _resync_forced,
+    Until.COPIED: _copied,
+    Until.REPLICATING: _replicating,
+    Until.CONFIGURED: _configured,
+    Until.WRITABLE: _writable,
+    Until.TESTED: _configured,
+    Until.LOADED: _loaded,
+    Until.OWNER_KNOWN: _owner_known,
+    Until.CLOSED: _closed,
+    Until.FAILED_OVER: _failed_over,
+    Until.PROMOTED: _promoted,
+    Until.MOVED: _moved,
+    Until.FORGOTTEN: _forgotten,
+    Until.EMPTY: _empty,
+}

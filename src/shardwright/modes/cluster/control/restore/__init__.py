@@ -1,0 +1,1 @@
+"""Gives slots to servers that get their keys from a backup."""

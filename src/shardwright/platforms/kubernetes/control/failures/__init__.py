@@ -1,0 +1,1 @@
+"""Lost nodes and failing pods, and the members that they affect."""

@@ -1,0 +1,59 @@
+"""What is wrong with the pods of a cluster, in the words of Kubernetes: for `status`, `verify` and `drift`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.placement import PlaceForecast
+from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.failures.lost_nodes import lost_nodes, taint_command
+from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.manifests import pods_of
+from shardwright.platforms.kubernetes.pods import remedy
+from shardwright.spec.model import ClusterSpec
+
+_DEPLOY = f"shardwright deploy {ENVIRONMENT}"
+
+
+def failing_pods(api: Api, wait: PodWait, cluster: str, names: Collection[str]) -> Iterator[Finding]:
+    """A finding for each of the named pods that does not run, or whose node does not answer."""
+    pods, lost = read_pods(api, cluster), lost_nodes(api)
+    reasons = wait.why_not_running(names, pods)
+    for name in names:
+        pod, (reason, words) = pods.get(name), reasons.get(name, ("", ""))
+        if pod is not None and pod.node in lost:
+            text = f"its node {pod.node} {lost[pod.node].state}"
+            hint = f"{_DEPLOY}  replaces it"
+            if not lost[pod.node].out_of_service:
+                hint = f"wait for the node; or turn it off, then:  {taint_command(pod.node)}  and:  {_DEPLOY}"
+        elif pod is None and not reason:
+            text, hint = "it does not exist", f"{_DEPLOY}  creates it"
+        elif name in reasons:
+            text, hint = f"{reason or 'starting'}: {words or 'no details'}", remedy(reason, words, api.namespace, name)
+        else:
+            continue
+        yield Finding("pod-down", Severity.ERROR, name, f"pod {name}: {text}", hint)
+
+
+def node_drift(nodes: Iterable[PlaceForecast]) -> Iterator[Drift]:
+    """What the prepared nodes have lost, and what would make a deploy refuse them."""
+    for node in nodes:
+        found = [(f"a deploy would {change}", Fix.DEPLOY, _DEPLOY) for change in node.changes]
+        found += [(error.message, Fix.PERSON, error.hint) for error in node.refusals]
+        yield from (Drift("drift-node", Truth.KERNEL, node.place, "node", "prepared", *one) for one in found)
+
+
+def pod_drift(api: Api, spec: ClusterSpec, failing: Iterable[Finding]) -> Iterator[Drift]:
+    """Pods that fail, and pods that a deploy would restart. Kubernetes itself leaves outdated pods alone."""
+    for one in failing:
+        yield Drift(one.code, Truth.SERVICE, one.subject, "pod", "running", one.message, Fix.PERSON, one.hint)
+    image, revisions = pods_of(spec).image, read_revisions(api, spec.name)
+    hint = f"{_DEPLOY}  restarts it, if that is safe"
+    for name, pod in read_pods(api, spec.name).items():
+        if pod.shard and not pod.has_image(image):
+            yield Drift("drift-restart", Truth.ENGINE, name, "image", image, pod.image, Fix.RESTART, hint)
+        elif (newest := revisions.get(pod.shard, pod.revision)) != pod.revision:
+            yield Drift("drift-restart", Truth.SERVICE, name, "pod template", newest, pod.revision, Fix.RESTART, hint)

@@ -1,0 +1,1 @@
+"""Programs and libraries that go into images, or come from them."""

@@ -1,0 +1,1 @@
+"""The Services and NetworkPolicies through which clients reach the servers."""

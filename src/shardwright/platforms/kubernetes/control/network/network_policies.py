@@ -1,0 +1,67 @@
+"""`NamespacePolicies`: the NetworkPolicies of the namespace, and what they mean for those of the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.report import Finding
+from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
+from shardwright.platforms.kubernetes.manifests import pod_labels, pods_of
+from shardwright.platforms.kubernetes.network_policy import egress_policy, fitted, isolating, unnamed_clients
+from shardwright.platforms.kubernetes.ownership import owner
+from shardwright.spec.model import ClusterSpec
+
+KIND = "NetworkPolicy"
+
+
+@dataclass(frozen=True, slots=True)
+class NamespacePolicies:
+    """What a run has found out before it wrote anything.
+
+    Attributes:
+        spec: the `cluster.yml`, with the network rules that it leaves open.
+        surplus: the names of the cluster's policies that are no longer wanted.
+        findings: the warnings about clients.
+    """
+
+    spec: ClusterSpec
+    surplus: tuple[str, ...] = ()
+    findings: tuple[Finding, ...] = ()
+
+    @property
+    def deletions(self) -> tuple[str, ...]:
+        """What `delete_surplus` does, as text."""
+        return tuple(f"delete {KIND} {name}" for name in self.surplus)
+
+    def delete_surplus(self, api: Api) -> list[str]:
+        """Delete the surplus policies. Returns the changes as text."""
+        return [text for name, text in zip(self.surplus, self.deletions, strict=True) if api.delete(KIND, name)]
+
+    def drift(self) -> Iterator[Drift]:
+        """A row for each surplus policy."""
+        hint = f"shardwright deploy {ENVIRONMENT}  deletes it"
+        for name in self.surplus:
+            yield Drift("drift-object", Truth.FILE, f"{KIND} {name}", "object", "nothing", "there", Fix.DEPLOY, hint)
+
+
+def read_policies(api: Api, spec: ClusterSpec) -> NamespacePolicies:
+    """Read the policies of the namespace. A user who only looks at the cluster may lack the right; a deploy needs it.
+
+    Raises:
+        ShardwrightError: the API server rejects the request.
+    """
+    kube, names = pods_of(spec), (spec.name, egress_policy(spec.name))
+    policies = if_allowed(lambda: api.objects(KIND)) or []
+    own = {one["metadata"]["name"]: one for one in policies if owner(KIND, one) == spec.name}
+    if kube.network is None:
+        return NamespacePolicies(spec, tuple(name for name in names if name in own))
+    others = [one for one in policies if one["metadata"]["name"] not in own]
+    labels = pod_labels(spec)
+    ingress, egress = isolating(others, labels, "Ingress"), isolating(others, labels, "Egress")
+    rules = fitted(kube.network, own.get(spec.name), ingress_closed=bool(ingress), egress_closed=bool(egress))
+    surplus = names[1:] if names[1] in own and not rules.egress else ()
+    findings = () if kube.network.clients else tuple(unnamed_clients(spec.name, rules.clients, ingress))
+    return NamespacePolicies(replace(spec, kubernetes=replace(kube, network=rules)), surplus, findings)

@@ -1,0 +1,86 @@
+"""Finds pods that must restart for a container beside their server.
+
+Sentinels read their certificate only at the start, and sidecars their scripts. The usual checksum in the pod's template
+would publish a hash of passwords. So this compares times, all from the clock of the API server.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.process import Needs
+from shardwright.model.report import Finding, Severity
+from shardwright.platforms.kubernetes.containers import sidecar_secret
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.platforms.kubernetes.manifests import tls_secret
+from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.spec.model import ClusterSpec
+
+NEW_SCRIPTS = "its sidecars have a new configuration"
+NEW_CERTIFICATE = "its Sentinel reads the new certificate at the start"
+
+
+def new_service(name: str) -> str:
+    """Why pods with haproxy must restart after the Service of a pod was made."""
+    return f"its haproxy looks up the new Service {name} at the start"
+
+
+def stale_containers(
+    api: Api, spec: ClusterSpec, needs: Needs, own: Collection[str], pods: Iterable[PodState]
+) -> dict[str, str]:
+    """Why pods must restart, by name. Leaves out those that need not.
+
+    `own` has the names of our containers. A restart is not our remedy for containers that others have added.
+
+    Raises:
+        ShardwrightError: the API server rejects a request.
+    """
+    changes = [*_changes(api, spec, needs)]
+    found = {}
+    for pod in pods:
+        reasons = [why for time, why in changes if time > pod.created]
+        reasons += [str(one) for one in pod.stopped if one.name in own]
+        if reasons:
+            found[pod.name] = reasons[0]
+    return found
+
+
+def stopped_sidecars(pods: Iterable[PodState]) -> Iterator[Finding]:
+    """A warning for each container that does not run beside a running server."""
+    hint = f"fix the reported problem, then run  shardwright deploy {ENVIRONMENT}"
+    for pod in pods:
+        for one in pod.stopped if pod.running else ():
+            yield Finding("sidecar-stopped", Severity.WARNING, pod.name, f"{pod.name}: {one}", hint)
+
+
+def delete_unused_scripts(api: Api, spec: ClusterSpec) -> Iterator[str]:
+    """Delete the Secret of sidecars once neither `cluster.yml` nor a pod has any. Gives the change as text."""
+    name = sidecar_secret(spec.name)
+    if spec.exporter or spec.haproxy:
+        return
+    if name not in {one["metadata"]["name"] for one in read_objects(api, "Secret", spec.name)}:
+        return
+    pods = read_objects(api, "Pod", spec.name)
+    volumes = {volume["name"] for pod in pods for volume in pod["spec"].get("volumes", ())}
+    if "sidecars" not in volumes and api.delete("Secret", name):
+        yield f"delete Secret {name}"
+
+
+def _changes(api: Api, spec: ClusterSpec, needs: Needs) -> Iterator[tuple[str, str]]:
+    """The time and description of the last change to anything that a container reads only at startup."""
+    if spec.exporter or spec.haproxy:
+        yield data_written(api.get("Secret", sidecar_secret(spec.name))), NEW_SCRIPTS
+    if needs.watchers and spec.tls:
+        yield data_written(api.get("Secret", tls_secret(spec))), NEW_CERTIFICATE
+    for service in read_objects(api, "Service", spec.name, "shardwright/shard") if spec.haproxy else ():
+        meta = service["metadata"]
+        yield meta["creationTimestamp"], new_service(meta["name"])
+
+
+def data_written(found: Object | None) -> str:
+    """When the data of a Secret or ConfigMap was last written, as in RFC 3339; empty if that is unknown."""
+    writers = (found or {}).get("metadata", {}).get("managedFields") or ()
+    fields = {"f:data", "f:stringData"}
+    return max((str(one.get("time", "")) for one in writers if fields & {*one.get("fieldsV1", ())}), default="")

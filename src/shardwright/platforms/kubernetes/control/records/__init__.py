@@ -1,0 +1,1 @@
+"""What is kept in ConfigMaps, Secrets and the Lease between runs."""

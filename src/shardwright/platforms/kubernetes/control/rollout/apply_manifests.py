@@ -1,0 +1,205 @@
+"""Updates the Kubernetes objects of a cluster: `compare` finds the differences, `write` applies them.
+
+Both use server-side apply. Every object is first sent as a dry run. So rejections, missing rights, and fields of other
+managers are known before anything is written. Objects that would not change are not sent again.
+"""
+
+from __future__ import annotations
+
+import http.client
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from shardwright.errors import PlanError, ShardwrightError, merged
+from shardwright.model.drift import Drift, Fix, Truth
+from shardwright.model.hazard_kind import HazardKind
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
+from shardwright.platforms.kubernetes.control.storage.volumes import release_set
+from shardwright.platforms.kubernetes.differences import FieldChange, differences
+from shardwright.platforms.kubernetes.manifests import Manifest
+from shardwright.platforms.kubernetes.ownership import MANAGED_BY, MARK, labels_of, owner, with_labels_of
+from shardwright.ports import Clock
+from shardwright.spec.values.quantity import bytes_of_quantity
+
+CLAIM = "PersistentVolumeClaim"
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectChange:
+    """One object that differs.
+
+    Attributes:
+        manifest: the wanted object.
+        fields: the fields that differ; empty if the object does not exist yet.
+        remade: whether the object must be deleted and created again, because Kubernetes can't change it.
+    """
+
+    manifest: Manifest
+    fields: tuple[FieldChange, ...] = ()
+    remade: bool = False
+
+    @property
+    def renews_template(self) -> bool:
+        """Whether it gives a StatefulSet another template, for the same number of pods."""
+        paths = [field.path for field in self.fields]
+        return "spec.replicas" not in paths and any(path.startswith("spec.template.") for path in paths)
+
+    def __str__(self) -> str:
+        if not self.fields:
+            return f"create {self.manifest}"
+        return f"change {self.manifest}: {'; '.join(map(str, self.fields))}"
+
+
+def rows_of(change: ObjectChange) -> Iterator[Drift]:
+    """The change as rows of a drift report."""
+    subject, hint = str(change.manifest), f"shardwright deploy {ENVIRONMENT}  corrects it; find out who changes it"
+    if not change.fields:
+        yield Drift("drift-object", Truth.FILE, subject, "object", "there", "missing", Fix.DEPLOY, hint)
+    for field in change.fields:
+        wanted, found = field.wanted or "nothing", field.found or "nothing"
+        yield Drift("drift-object", Truth.FILE, subject, field.path, wanted, found, Fix.DEPLOY, hint)
+
+
+def compare(api: Api, manifests: Iterable[Manifest], allowed: Collection[str]) -> tuple[ObjectChange, ...]:
+    """Find what an apply would change. Changes nothing.
+
+    Args:
+        api: the API, with the namespace of the cluster.
+        manifests: all wanted objects.
+        allowed: the hazards that the user allowed by name.
+
+    Raises:
+        ShardwrightError: the API server rejects some objects. The error names all of them.
+    """
+    force = HazardKind.TAKES_OVER_FIELDS in allowed
+    found = api.run_parallel(lambda manifest: _compared(api, manifest, force), manifests)
+    errors = [one for one in found if isinstance(one, ShardwrightError)]
+    if errors:
+        raise merged(_once(errors), subject="objects")
+    return tuple(one for one in found if isinstance(one, ObjectChange))
+
+
+def write(api: Api, clock: Clock, changes: Sequence[ObjectChange], allowed: Collection[str]) -> None:
+    """Write the changes that `compare` found, one kind after the other. Pods come last, because they need the rest.
+
+    Raises:
+        ShardwrightError: the API server rejects an object.
+    """
+    kinds = dict.fromkeys(change.manifest.kind for change in changes)
+    for kind in kinds:
+        of_kind = [change for change in changes if change.manifest.kind == kind]
+        for change in of_kind:
+            if change.remade:
+                release_set(api, clock, change.manifest.name)
+        api.run_parallel(lambda change: _write(api, change, force=HazardKind.TAKES_OVER_FIELDS in allowed), of_kind)
+
+
+def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
+    manifest = change.manifest
+    if [field.path for field in change.fields] == [f"metadata.labels.{MARK}"]:
+        # After an apply, the data of a Secret would count as new, and pods would restart to read it.
+        api.mark(manifest.kind, manifest.name, labels={MARK: manifest.cluster})
+    else:
+        _apply(api, manifest, dry=False, force=force)
+
+
+def as_applied(api: Api, manifest: Manifest, found: Object | None, *, force: bool) -> Object:
+    """What an apply would make of the object `found`, except for the size of volumes. For errors, see `compare`."""
+    manifest = with_labels_of(found, manifest)
+    return _apply(api, _claiming(manifest, _other_size(manifest, found)), dry=True, force=force)
+
+
+def _compared(api: Api, manifest: Manifest, force: bool) -> ObjectChange | ShardwrightError | None:
+    try:
+        found = api.get(manifest.kind, manifest.name)
+        _require_ours(manifest, found, api.namespace)
+        size = _other_size(manifest, found)
+        wanted = as_applied(api, manifest, found, force=force)
+    except ShardwrightError as error:
+        return error
+    if found is None:
+        return ObjectChange(manifest)
+    fields = differences(found, wanted)
+    if size:
+        fields = (*fields, FieldChange("size of volumes", size, manifest.volumes))
+    return ObjectChange(with_labels_of(found, manifest), fields, bool(size)) if fields else None
+
+
+def _require_ours(manifest: Manifest, found: Mapping[str, Any] | None, namespace: str) -> None:
+    """Reject an existing object that is not of this cluster. Changing it would break what it belongs to."""
+    if found is None or manifest.kind == CLAIM:
+        return
+    cluster = owner(manifest.kind, found)
+    if cluster not in ("", manifest.cluster) and manifest.kind != "StorageClass":  # clusters may share a class
+        hint = "give your cluster another name or namespace in cluster.yml"
+        raise _object_refusal("object-of-another", manifest, f" exists already, and belongs to cluster {cluster}", hint)
+    if MARK in labels_of(found) or labels_of(found).get(MANAGED_BY) == MANAGER:
+        return
+    hint = (
+        "give your cluster another name in cluster.yml; or adopt the existing pods by their label:  "
+        f"shardwright adopt LABEL=VALUE --namespace {namespace}"
+    )
+    raise _object_refusal("object-of-another", manifest, " exists already, and somebody else created it", hint)
+
+
+def _object_refusal(code: str, manifest: Manifest, words: str, hint: str) -> PlanError:
+    """An error about an object, whose name `words` follow. Each pod has a Service, so one of these stands for all."""
+    reason = words if manifest.kind == "Service" else ""
+    return PlanError(code, f"{manifest}{words}", hint=hint, reason=reason)
+
+
+def _other_size(manifest: Manifest, found: Mapping[str, Any] | None) -> str:
+    """The size of the volumes in an existing StatefulSet; empty if it is the wanted size."""
+    if not manifest.volumes or found is None:
+        return ""
+    templates = found.get("spec", {}).get("volumeClaimTemplates") or ()
+    sizes = [str(one["spec"]["resources"]["requests"]["storage"]) for one in templates]
+    return next((size for size in sizes if bytes_of_quantity(size) != bytes_of_quantity(manifest.volumes)), "")
+
+
+def _claiming(manifest: Manifest, size: str) -> Manifest:
+    """The StatefulSet with volumes of another `size`, which is the last value in the text."""
+    if not size:
+        return manifest
+    before, _, after = manifest.text.rpartition(manifest.volumes)
+    return replace(manifest, text=f"{before}{size}{after}")
+
+
+def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> dict[str, object]:
+    query = {"fieldManager": MANAGER, "fieldValidation": "Strict", "force": str(force).lower()}
+    if dry:
+        query["dryRun"] = "All"
+    claim = manifest.kind == CLAIM
+    if claim:
+        query["force"] = "true"  # because the controller of the StatefulSet wrote it
+    path = api.path(manifest.kind, manifest.name)
+    try:
+        return api.send("PATCH", path, manifest.text, query=query, kind="apply-patch+yaml")
+    except Status as status:
+        causes = (status.body.get("details") or {}).get("causes") or ()
+        if status.number == http.client.CONFLICT and causes:
+            held = "; ".join(f"{cause.get('field')}: {cause.get('message')}" for cause in causes)
+            words = f": somebody else has set fields that cluster.yml sets, too: {held}"
+            hint = f"remove them there; or overwrite them: --data allow={HazardKind.TAKES_OVER_FIELDS}"
+            conflict = _object_refusal(HazardKind.TAKES_OVER_FIELDS, manifest, words, hint)
+            conflict.offers_consent = True
+            raise conflict from None
+        if any(cause.get("field") == "spec.volumeClaimTemplates" for cause in causes):
+            text = f"{manifest}: cluster.yml asks for another kind of volumes, and Kubernetes can't change them"
+            hint = (
+                "set kubernetes.storage back; or "
+                "rebuild from a backup:  shardwright explain deploying: Changes that need downtime"
+            )
+            raise PlanError("volumes-changed", text, hint=hint) from None
+        refused = (http.client.FORBIDDEN, http.client.UNPROCESSABLE_ENTITY)
+        if claim and status.number in refused and "is forbidden: User" not in f"{status}":
+            hint = "set kubernetes.storage.size back; or let the StorageClass expand volumes (allowVolumeExpansion)"
+            raise PlanError("volume-not-resized", f"{manifest}: {status}", hint=hint) from None
+        raise api.error(status) from None
+
+
+def _once(errors: Iterable[ShardwrightError]) -> list[ShardwrightError]:
+    """Keep one error of each kind. A missing right or namespace causes the same error for many objects."""
+    return list({(error.code, error.reason): error for error in errors}.values())

@@ -1,0 +1,99 @@
+"""Judges `maxmemory` against the limit that pods really have. A LimitRange or a webhook may set one that the spec lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+
+from shardwright.engines.values import bytes_of
+from shardwright.errors import PlanError
+from shardwright.model.report import Finding, Report, Severity
+from shardwright.platforms.kubernetes.control.client.api import Api, if_allowed
+from shardwright.platforms.kubernetes.control.rollout.apply_manifests import as_applied
+from shardwright.platforms.kubernetes.manifests import Manifest, pods_of
+from shardwright.platforms.kubernetes.pods import PodState, memory_limit, server_container
+from shardwright.server.fork_memory import Limit, MemoryRoom, fork_findings, members
+from shardwright.spec.memory_room import fitting_maxmemory, most
+from shardwright.spec.model import ClusterSpec
+from shardwright.spec.values.quantity import bytes_of_quantity
+
+
+def refuse_low_default(api: Api, spec: ClusterSpec, stateful_set: Manifest) -> None:
+    """Refuse a default limit of the namespace that is too low for new pods. Without the right to read it, does nothing.
+
+    Raises:
+        PlanError: ``pod-memory-low``.
+    """
+    ranges = () if pods_of(spec).memory else if_allowed(lambda: api.objects("LimitRange")) or ()
+    for found in ranges:
+        defaults = (one.get("default") or {} for one in found["spec"]["limits"] if one["type"] == "Container")
+        limit = next((bytes_of_quantity(one["memory"]) for one in defaults if "memory" in one), 0)
+        if not _too_low(spec, limit):
+            continue
+        applied = as_applied(api, stateful_set, api.get("StatefulSet", stateful_set.name), force=True)
+        if not memory_limit(server_container(applied["spec"]["template"])):  # a patch may set one
+            text = _shortage(spec, f"LimitRange {found['metadata']['name']} gives each server", limit)
+            raise PlanError("pod-memory-low", text, hint=_remedy(spec, limit))
+
+
+def refuse_low_limits(
+    spec: ClusterSpec, pods: Collection[PodState], read_revisions: Callable[[], Mapping[str, str]]
+) -> None:
+    """Refuse a `maxmemory` that does not fit these pods. Leaves out pods of old templates, because a deploy replaces them.
+
+    Raises:
+        PlanError: ``pod-memory-low``.
+    """
+    small = [pod for pod in pods if _too_low(spec, pod.memory) and not pod.leaving]
+    revisions = read_revisions() if small else {}
+    for pod in small:
+        if revisions.get(pod.shard) == pod.revision:
+            text = _shortage(spec, f"the server of {pod.name} has", pod.memory)
+            raise PlanError("pod-memory-low", text, hint=_remedy(spec, pod.memory))
+
+
+def memory_findings(spec: ClusterSpec, pods: Collection[PodState]) -> Iterator[Finding]:
+    """Limits that the data may outgrow, and containers that the kernel has killed for lack of memory."""
+    for limit in sorted({pod.memory for pod in pods} - {0, pods_of(spec).memory}):  # `load` has judged the spec's own
+        names = [pod.name for pod in pods if pod.memory == limit]
+        who = f"the server of each of {', '.join(names)} has"
+        if _too_low(spec, limit):
+            yield Finding("pod-memory-low", Severity.ERROR, names[0], _shortage(spec, who, limit), _remedy(spec, limit))
+        elif not _maxmemory(spec):
+            text = f"{who} a limit of {limit:,} bytes that cluster.yml does not set, and no maxmemory"
+            yield Finding("pod-memory-low", Severity.WARNING, names[0], text, _remedy(spec, limit))
+    for pod in pods:
+        for container, time in pod.oom_kills:
+            text = f"pod {pod.name}: its {container} ran out of memory at {time} (OOMKilled), and was restarted"
+            hint = "raise its memory limit in cluster.yml; for a server, you can also lower settings.maxmemory"
+            yield Finding("pod-oom-killed", Severity.WARNING, pod.name, text, hint)
+
+
+def pod_fork_findings(report: Report, pods: Mapping[str, PodState]) -> Iterator[Finding]:
+    """Servers whose container has no room for a fork. Of a pod without a limit, nothing is known."""
+    rooms = {}
+    for server in members(report):
+        if limit := pods[server.node].memory if server.node in pods else 0:
+            rooms[server.node] = (MemoryRoom(Limit.POD, limit, max(0, limit - max(server.memory, server.resident))),)
+    return fork_findings(report, rooms)
+
+
+def _maxmemory(spec: ClusterSpec) -> int:
+    return next((bytes_of(value) or 0 for name, value in spec.settings if name.lower() == "maxmemory"), 0)
+
+
+def _saves(spec: ClusterSpec) -> bool:
+    return spec.persistence.aof or bool(spec.persistence.save)
+
+
+def _too_low(spec: ClusterSpec, limit: int) -> bool:
+    return limit > 0 and _maxmemory(spec) * 100 > limit * most(saves=_saves(spec))
+
+
+def _shortage(spec: ClusterSpec, who: str, limit: int) -> str:
+    share = most(saves=_saves(spec))
+    return f"{who} a limit of {limit:,} bytes, and maxmemory is {_maxmemory(spec):,}; wanted at most {share} % of the limit"
+
+
+def _remedy(spec: ClusterSpec, limit: int) -> str:
+    fitting = fitting_maxmemory(limit, 1, saves=_saves(spec))
+    return "set kubernetes.resources.limits.memory" + (f", or write settings.maxmemory: {fitting}" if fitting else "")

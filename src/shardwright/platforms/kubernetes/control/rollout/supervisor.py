@@ -1,0 +1,117 @@
+"""`PodSupervisor`: restarts servers by deleting their pods. Their StatefulSets make new ones from the newest template."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+
+from shardwright.errors import ShardwrightError
+from shardwright.model.process import SERVER, seat_name
+from shardwright.model.seat import Seat
+from shardwright.model.start_state import StartState
+from shardwright.model.takeover import OldFiles
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.platforms.kubernetes.control.pods.look_pods import Places
+from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods, read_revisions
+from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE
+from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.terminating_claims import claim_losses
+from shardwright.server.start_lines import start_lines
+from shardwright.spec.checks.expose import ENDPOINT_TYPE
+
+
+class PodSupervisor:
+    """The `ports.Supervisor` for the pods of one cluster.
+
+    Args:
+        api: the API, with the namespace of the cluster.
+        wait: waits for pods.
+        cluster: name of the cluster.
+        image: the image that the pods should have.
+        configuration: the new configuration of the servers, without passwords.
+        named: gives the settings in the previous configuration. Those that were removed return to their defaults.
+        places: the addresses that the servers announce. A server only gets a new address when it starts.
+        stale: tells which of these pods must restart for a container other than the server, and why.
+        withdraw: takes pods out of the Service for clients.
+        coming: in a preview, the result of `coming_restarts`.
+    """
+
+    def __init__(
+        self,
+        api: Api,
+        wait: PodWait,
+        cluster: str,
+        image: str,
+        configuration: str,
+        named: Callable[[], Collection[str]],
+        places: Places,
+        stale: Callable[[Collection[PodState]], Mapping[str, str]] = lambda _: {},
+        withdraw: Callable[[Collection[str]], object] = id,
+        coming: Mapping[str, str] | None = None,
+    ) -> None:
+        self._stale, self._withdraw, self._coming = stale, withdraw, coming or {}
+        self._api, self._wait, self._cluster, self._image = api, wait, cluster, image
+        self._lines, self._named, self._places = start_lines(configuration), named, places
+
+    def started(self) -> Mapping[Seat, StartState]:
+        """See `ports.Supervisor.started`.
+
+        The settings of each server are compared with the configuration, line by line.
+
+        Leaves out pods without an address: they need a Service first.
+        """
+        revisions = read_revisions(self._api, self._cluster)
+        found = {}
+        pods = read_pods(self._api, self._cluster).values()
+        stale = self._stale(pods)
+        claims = read_objects(self._api, "PersistentVolumeClaim", self._cluster)
+        losses = claim_losses({claim["metadata"]["name"]: claim for claim in claims})
+        for pod in pods:
+            if pod.name not in self._places.endpoints:
+                continue
+            old = revisions.get(pod.shard, pod.revision) != pod.revision
+            reason = self._coming.get(pod.name, OLD_TEMPLATE if old else "")
+            if reason == OLD_TEMPLATE and not pod.has_image(self._image):  # `replaced` says more
+                reason = ""
+            lines = {**self._lines, "cluster-announce-ip": self._places.endpoints[pod.name].host}
+            outer = self._places.announcements.get(pod.name, {})
+            found[Seat(pod.name, pod.node)] = StartState(
+                pid=0,
+                replaced=not pod.has_image(self._image),
+                rewritten=True,
+                lines=lines | outer,
+                named=frozenset((*lines, *self._named(), *([ENDPOINT_TYPE] if outer else []))),
+                reason=reason or stale.get(pod.name, ""),
+                storage_loss="its pod has no volume claim" if pod.empty_dir else losses.get(pod.name, ""),
+            )
+        return found
+
+    def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
+        """See `ports.Supervisor.restart`."""
+        try:
+            old = {pod.name: pod.uid for pod in read_pods(self._api, self._cluster).values()}
+            for seat in nodes:
+                self._api.delete("Pod", seat.name, old.get(seat.name, ""))
+            self._wait.until_running([seat.name for seat in nodes], but=old)
+        except ShardwrightError as error:
+            return dict.fromkeys(nodes, error.message)
+        return {}
+
+    def take_over(self, node: Seat, files: OldFiles) -> str:  # noqa: ARG002
+        """See `ports.Supervisor.take_over`. No plan asks for it: `started` gives no pod an `old_runner`."""
+        return "only servers on hosts can be taken over"
+
+    def withdraw(self, nodes: Collection[Seat]) -> None:
+        """See `ports.Supervisor.withdraw`."""
+        self._withdraw({seat_name(seat) for seat in nodes})
+
+    def last_words(self, node: Seat) -> str:
+        """See `ports.Supervisor.last_words`. Gives the last lines of the log."""
+        try:
+            return self._api.text(self._api.path("Pod", node.name, "log"), container=SERVER, tailLines="5")
+        except ShardwrightError:  # there is no log yet, or we lack the right to read it
+            return ""
+
+    def free_space(self, node: Seat) -> int | None:  # noqa: ARG002
+        """See `ports.Supervisor.free_space`. Unknown: pods are not asked."""
+        return None

@@ -1,0 +1,1 @@
+"""The claims and volumes of a cluster, and the data in them."""

@@ -1,0 +1,62 @@
+"""Recognises a cluster whose restore has not ended: its Secret has the password of `server.restore_access`.
+
+One that has ended leaves a record on the volume claims, because these last as long as the data.
+"""
+
+from __future__ import annotations
+
+import re
+from base64 import b64decode
+
+from shardwright.errors import PlanError
+from shardwright.model.option_words import ENVIRONMENT
+from shardwright.platforms.kubernetes.control.client.api import Api, Object
+from shardwright.platforms.kubernetes.control.storage.volumes import read_claims
+from shardwright.platforms.kubernetes.pod_names import declared_seats
+from shardwright.server.restore_access import PREFIX, is_restoring
+from shardwright.spec.model import ClusterSpec
+
+RESTORED = "shardwright/restored"
+"""The annotation with the record of a rebuild."""
+
+
+def claims_of_pods(api: Api, spec: ClusterSpec) -> dict[str, Object]:
+    """Return the claims that may have data, by name. One that somebody has made for an old volume lacks our labels."""
+    names = {f"data-{seat.name}" for seat in declared_seats(spec)}
+    claims = {claim["metadata"]["name"]: claim for claim in api.objects("PersistentVolumeClaim")}
+    return {name: claim for name, claim in claims.items() if name in names} | read_claims(api, spec)
+
+
+def read_records(api: Api, spec: ClusterSpec) -> list[str]:
+    """Return the record of each volume claim that has one."""
+    annotations = (claim["metadata"].get("annotations") or {} for claim in claims_of_pods(api, spec).values())
+    return [found[RESTORED] for found in annotations if RESTORED in found]
+
+
+def write_record(api: Api, spec: ClusterSpec, record: str | None) -> None:
+    """Put the record on all volume claims of the cluster; None removes it."""
+    annotations = {RESTORED: record}
+    api.run_parallel(
+        lambda name: api.mark("PersistentVolumeClaim", name, annotations=annotations), claims_of_pods(api, spec)
+    )
+
+
+def is_closed(api: Api, cluster: str) -> bool:
+    """Whether the pods start with a password that no client has."""
+    fields = (api.get("Secret", cluster) or {}).get("data") or {}
+    text = b64decode(fields.get("server.conf", "")).decode("utf-8", "replace")
+    return bool(re.search(rf"^requirepass {PREFIX}[0-9a-f]{{64}}$", text, re.MULTILINE))
+
+
+def refuse_half_restored(api: Api, spec: ClusterSpec) -> None:
+    """Keep an ordinary deploy from letting clients in.
+
+    Raises:
+        PlanError: ``restore-unfinished``.
+    """
+    if not is_restoring(spec.security) and is_closed(api, spec.name):
+        hint = (
+            f"end it: shardwright restore {ENVIRONMENT} --from DIRECTORY  or give up its data: "
+            f"shardwright remove {ENVIRONMENT} --data confirm_data={spec.name}"
+        )
+        raise PlanError("restore-unfinished", f"{spec.name} keeps clients out: a restore has not ended", hint=hint)

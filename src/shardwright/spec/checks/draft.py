@@ -1,0 +1,516 @@
+"""A partly validated `cluster.yml`: its valid sections, the problems so far, and line numbers to report more.
+
+Knows the fields, but no rules between them. Sections and hosts are validated one by one. Invalid ones are left out, and
+later checks look only at the rest.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from functools import cache
+from pathlib import Path as FilePath
+from typing import Any, TypeVar
+
+from pydantic import TypeAdapter, ValidationError
+
+from shardwright.errors import Problem, SpecError
+from shardwright.model.secret import Secret
+from shardwright.spec.model import Mode, Platform
+from shardwright.spec.schema.document import (
+    EngineSection,
+    ExporterSection,
+    ExportSection,
+    HaproxySection,
+    HostSection,
+    InventoryHostSection,
+    InventorySection,
+    KubernetesSection,
+    NodeSection,
+    PathsSection,
+    PersistenceSection,
+    ResourcesSection,
+    SentinelSection,
+    SpecSection,
+    SshSection,
+    VolumeSection,
+)
+from shardwright.spec.schema.expose import ExposeSection
+from shardwright.spec.schema.firewall import FirewallSection
+from shardwright.spec.schema.modules import ModuleSection
+from shardwright.spec.schema.policies import (
+    AffinitySection,
+    BlockSection,
+    BudgetSection,
+    EgressSection,
+    ExpressionSection,
+    NetworkPolicySection,
+    PatchMetadataSection,
+    PatchSection,
+    PeerSection,
+    PodAffinitySection,
+    PortSection,
+    SecurityContextSection,
+    SelectorSection,
+)
+from shardwright.spec.schema.repository import RepositorySection
+from shardwright.spec.schema.section import Section
+from shardwright.spec.schema.security import PasswordSection, SecuritySection, TlsSection, UserSection
+from shardwright.spec.schema.storage import BackupSection, MountSection, StorageSection
+from shardwright.spec.text.pasted_text import AS_FIELDS
+from shardwright.spec.text.scalars import is_secret, key_shown, printable, shown
+from shardwright.spec.text.yaml_lines import MAX_ENTRIES, Document, Path, path_text
+from shardwright.spec.values.names import nearest
+
+_OUTSIDE = ("external", "ingress", "loadbalancer", "nodeport", "servicetype")
+"""Helm charts have such fields for access from outside of Kubernetes."""
+_POLICY = ("kubernetes", "networkPolicy")
+_IN_PEER: Mapping[tuple[str, ...], type[Section]] = {
+    (): PeerSection,
+    ("ipBlock",): BlockSection,
+    ("podSelector",): SelectorSection,
+    ("podSelector", "matchExpressions", "*"): ExpressionSection,
+    ("namespaceSelector",): SelectorSection,
+    ("namespaceSelector", "matchExpressions", "*"): ExpressionSection,
+}
+_MODELS: Mapping[tuple[str, ...], type[Section]] = {
+    (): SpecSection,
+    ("engine",): EngineSection,
+    ("engine", "repository"): RepositorySection,
+    ("ssh",): SshSection,
+    ("hosts", "*"): HostSection,
+    ("hosts",): InventorySection,
+    ("hosts", "*", "ssh"): SshSection,
+    ("modules", "*"): ModuleSection,
+    ("persistence",): PersistenceSection,
+    ("storage", "*"): StorageSection,
+    ("mounts", "*"): MountSection,
+    ("backup",): BackupSection,
+    ("security",): SecuritySection,
+    ("security", "password"): PasswordSection,
+    ("security", "previous"): PasswordSection,
+    ("security", "retired"): PasswordSection,
+    ("users", "*"): UserSection,
+    ("users", "*", "password"): PasswordSection,
+    ("users", "*", "previous"): PasswordSection,
+    ("users", "*", "retired"): PasswordSection,
+    ("users", "*", "hashes"): PasswordSection,
+    ("tls",): TlsSection,
+    ("tls", "ca_password"): PasswordSection,
+    ("exporter",): ExporterSection,
+    ("haproxy",): HaproxySection,
+    ("firewall",): FirewallSection,
+    ("paths",): PathsSection,
+    ("sentinel",): SentinelSection,
+    ("kubernetes",): KubernetesSection,
+    ("kubernetes", "expose"): ExposeSection,
+    ("kubernetes", "storage"): VolumeSection,
+    ("kubernetes", "storage", "nfs"): ExportSection,
+    ("kubernetes", "storage", "nfs", "ssh"): SshSection,
+    ("kubernetes", "resources"): ResourcesSection,
+    ("kubernetes", "sidecarResources"): ResourcesSection,
+    ("kubernetes", "ssh"): SshSection,
+    ("kubernetes", "nodes", "*"): NodeSection,
+    ("kubernetes", "nodes", "*", "ssh"): SshSection,
+    ("kubernetes", "securityContext"): SecurityContextSection,
+    ("kubernetes", "affinity"): AffinitySection,
+    ("kubernetes", "affinity", "podAffinity"): PodAffinitySection,
+    ("kubernetes", "affinity", "podAntiAffinity"): PodAffinitySection,
+    ("kubernetes", "podDisruptionBudget"): BudgetSection,
+    ("kubernetes", "patches", "*"): PatchSection,
+    ("kubernetes", "patches", "*", "metadata"): PatchMetadataSection,
+    _POLICY: NetworkPolicySection,
+    (*_POLICY, "egress", "*"): EgressSection,
+    (*_POLICY, "egress", "*", "ports", "*"): PortSection,
+    **{
+        (*_POLICY, *peers, "*", *path): model
+        for peers in (("clients",), ("metrics",), ("egress", "*", "to"))
+        for path, model in _IN_PEER.items()
+    },
+}
+_ITEMS: Mapping[str, type[Section]] = {
+    "hosts[]": HostSection,
+    "inventory hosts[]": InventoryHostSection,
+    "storage[]": StorageSection,
+    "mounts[]": MountSection,
+}
+"""Lists whose items are validated one by one."""
+_WANTED = {
+    "string_type": "text",
+    "int_type": "a whole number",
+    "bool_type": "true or false",
+    "list_type": "a list",
+    "dict_type": "a map",
+    "model_type": "a map",
+    "model_attributes_type": "a map",
+}
+S = TypeVar("S", bound=Section)
+FindHosts = Callable[[InventorySection, SshSection], list[dict[str, Any]]]
+"""Returns the hosts of an inventory as entries of a list of `hosts`, or raises a `SpecError`.
+
+The second argument is the spec's section `ssh`.
+"""
+FindAddresses = Callable[[str], list[str]]
+"""Returns the IP addresses of a group of the inventory that gave the hosts, or raises a `SpecError`."""
+
+
+@dataclass(slots=True)
+class Draft:
+    """`sections` holds the valid top-level fields except hosts; `hosts` holds the valid hosts with their index.
+
+    `read_secret` returns the fields of the Kubernetes Secret with a name; none if it does not exist.
+    `sudo_passwords` has the password of each source, by the JSON of that source.
+    `inventory_names` has the name of each host, if the hosts come from an inventory.
+    `counted_by_inventory` has the names of those whose `instances` or `ports` the inventory sets.
+    `group_addresses` has the addresses of each group that `firewall` names, by its item there.
+    `dns_names` has the names that were replaced by their addresses, by the index of the host and the field.
+    """
+
+    document: Document
+    directory: FilePath
+    sections: dict[str, Any] = field(default_factory=dict)
+    hosts: list[tuple[int, HostSection]] = field(default_factory=list)
+    hosts_complete: bool = False
+    problems: list[Problem] = field(default_factory=list)
+    warnings: list[Problem] = field(default_factory=list)
+    read_secret: Callable[[str], Mapping[str, bytes]] | None = None
+    inventory_names: tuple[str, ...] = ()
+    counted_by_inventory: tuple[str, ...] = ()
+    group_addresses: dict[str, list[str]] = field(default_factory=dict)
+    dns_names: dict[tuple[int, str], str] = field(default_factory=dict)
+    sudo_passwords: dict[str, Secret | None] = field(default_factory=dict)
+
+    def get(self, name: str, kind: type[S]) -> S | None:
+        """The section `name`; None if it is invalid."""
+        value = self.sections.get(name)
+        return value if isinstance(value, kind) else None
+
+    def number(self, name: str) -> int | None:
+        """The number in the top-level field `name`; None if it is invalid."""
+        value = self.sections.get(name)
+        return value if isinstance(value, int) else None
+
+    @property
+    def on_kubernetes(self) -> bool:
+        """Whether the servers run in pods; there are no hosts then."""
+        return bool(self.sections.get("platform") == Platform.KUBERNETES)
+
+    @property
+    def with_sentinels(self) -> bool:
+        """Whether the deployment is one primary with Sentinels, without hash slots."""
+        return bool(self.sections.get("mode") == Mode.SENTINEL)
+
+    @property
+    def standalone(self) -> bool:
+        """Whether the deployment is a single server."""
+        return bool(self.sections.get("mode") == Mode.STANDALONE)
+
+    @property
+    def mode(self) -> Mode:
+        """The mode; the default if `mode` is invalid."""
+        return Mode(self.sections.get("mode") or Mode.CLUSTER)
+
+    @property
+    def sharded(self) -> bool:
+        """See `Mode.sharded`; also true if `mode` is invalid."""
+        return self.mode.sharded
+
+    def given(self, name: str) -> bool:
+        """Whether the file has the top-level field `name`."""
+        return isinstance(self.document.data, dict) and name in self.document.data
+
+    def refuse(self, code: str, path: Path, found: str, wanted: str, hint: str = "", *, key: bool = False) -> None:
+        """Adds a problem at the line of the value (or key) at `path`."""
+        self.problems.append(self._problem(code, path, found, wanted, hint, key))
+
+    def warn(self, code: str, path: Path, found: str, wanted: str, hint: str = "") -> None:
+        """Adds a warning: something to consider that does not stop the run."""
+        self.warnings.append(self._problem(code, path, found, wanted, hint, False))
+
+    def line(self, path: Path) -> int:
+        """Line of the value at `path`."""
+        return self.document.line(path)
+
+    def named(self, path: Path) -> str:
+        """`path` for a message. A host of an inventory has no position in the file, so it is shown by its name."""
+        if self.inventory_names and path[:1] == ("hosts",) and path[1:] and isinstance(path[1], int):
+            return path_text(path).replace(f"[{path[1]}]", f"[{printable(self.inventory_names[path[1]])}]", 1)
+        return path_text(path)
+
+    def _problem(self, code: str, path: Path, found: str, wanted: str, hint: str, key: bool) -> Problem:
+        line = self.document.key_line(path) if key else self.document.line(path)
+        return Problem(code, self.named(path), printable(found), wanted, printable(hint), line)
+
+
+def draft(document: Document, directory: FilePath, find_hosts: FindHosts | None = None) -> Draft:
+    """Validates each section separately. Problems of the YAML itself come first and replace those that they cause."""
+    made = Draft(document, directory, problems=list(document.problems))
+    data = document.data
+    if data is None:
+        if not made.problems:
+            hint = "shardwright init NAME  writes a new environment"
+            if directory.parent.name == "inventories":
+                hint = f"shardwright init {directory.name} --force  overwrites this file and inventory.py"
+            made.refuse("spec-empty", (), "nothing, or only comments", "a cluster's description", hint)
+        return made
+    if not isinstance(data, dict):
+        made.refuse("wrong-type", (), _found(data, (), document), "a map of fields, such as  name: cache")
+        return made
+    for key in data:
+        if key not in SpecSection.model_fields:
+            _unknown(made, (key,))
+    for name, info in SpecSection.model_fields.items():
+        if name == "hosts" and made.on_kubernetes:
+            continue
+        if name == "hosts" and _names_inventory(data.get(name)):
+            _inventory(made, data, find_hosts)
+        elif name in data:
+            _section(made, name, data[name])
+        elif info.is_required():
+            made.refuse("field-missing", (name,), "nothing", str(info.description), f"add  {name}:")
+        else:
+            made.sections[name] = info.get_default()
+    broken = {p.path for p in document.problems}
+    made.problems = [p for n, p in enumerate(made.problems) if n < len(document.problems) or p.path not in broken]
+    return made
+
+
+def _names_inventory(hosts: object) -> bool:
+    """Whether `hosts` is meant as an `InventorySection`. Any other map is a list of hosts without its dashes."""
+    return isinstance(hosts, dict) and ("inventory" in hosts or "group" in hosts)
+
+
+def _inventory(made: Draft, data: dict[str, Any], find_hosts: FindHosts | None) -> None:
+    """Replaces the section `hosts` with the hosts of its inventory, and validates them like a list in the file."""
+    try:
+        section = InventorySection.model_validate(data["hosts"], strict=True)
+    except ValidationError as error:
+        _report(made, ("hosts",), error)
+        return
+    if find_hosts is None:
+        made.refuse("wrong-type", ("hosts",), "an inventory", "a list of hosts: this command reads no inventory")
+        return
+    try:
+        entries = find_hosts(section, made.get("ssh", SshSection) or SshSection())
+    except SpecError as error:
+        for problem in error.problems:
+            line = made.line(("hosts", problem.path.removeprefix("hosts.")))
+            made.problems.append(
+                replace(problem, path=printable(problem.path), found=printable(problem.found), line=line)
+            )
+        return
+    made.inventory_names = tuple(entry["name"] for entry in entries)
+    _add_default_counts(made, section, entries)
+    made.document = replace(made.document, data=data | {"hosts": entries})
+    _items(made, "hosts", list(entries))
+
+
+def _add_default_counts(made: Draft, section: InventorySection, entries: list[dict[str, Any]]) -> None:
+    """Gives the section's `instances` or `ports` to the hosts that have neither. Warns if that leaves no host."""
+    defaults = section.model_dump(include={"instances", "ports"}, exclude_unset=True)
+    own = [entry for entry in entries if "instances" in entry or "ports" in entry]
+    made.counted_by_inventory = tuple(entry["name"] for entry in own)
+    for name, value in defaults.items():
+        if len(own) == len(entries) and any(entry.get(name) != value for entry in own):
+            found = f"{value}, but shardwright_instances or shardwright_ports in the inventory wins on every host"
+            made.warn("instances-overridden", ("hosts", name), found, "one of them", f"remove {name} here, or those")
+    for entry in entries:
+        if entry["name"] not in made.counted_by_inventory:
+            entry |= defaults
+
+
+def _section(made: Draft, name: str, value: object) -> None:
+    if f"{name}[]" in _ITEMS and isinstance(value, list):
+        _items(made, name, value)
+        return
+    if name == "settings" and isinstance(value, dict):
+        made.sections[name] = _settings(made, value)
+        return
+    if name == "users" and isinstance(value, dict):
+        made.sections[name] = _users(made, value)
+        return
+    try:
+        made.sections[name] = _validated(_adapter(name), value)
+    except ValidationError as error:
+        _report(made, (name,), error)
+
+
+def _items(made: Draft, name: str, value: list[object]) -> None:
+    if len(value) > (limit := MAX_ENTRIES[name]):
+        made.refuse(f"too-many-{name}", (name,), f"{len(value):,}", f"at most {limit:,}")  # don't validate them all
+        return
+    items = []
+    adapter = _adapter("inventory hosts[]" if name == "hosts" and made.inventory_names else f"{name}[]")
+    for n, item in enumerate(value):
+        try:
+            items.append((n, _validated(adapter, item)))
+        except ValidationError as error:
+            _report(made, (name, n), error)
+    if name == "hosts":
+        made.hosts, made.hosts_complete = items, len(items) == len(value)
+    else:
+        made.sections[name] = [item for _, item in items]
+        made.sections[f"{name}_at"] = [n for n, _ in items]
+
+
+def _settings(made: Draft, value: dict[str, object]) -> dict[str, str]:
+    settings: dict[str, str] = {}
+    for key, given in value.items():
+        item = given
+        if key.lower() == "client-output-buffer-limit" and isinstance(given, list):
+            item = " ".join(map(str, given))  # redis.conf has one line for each class of clients
+        try:
+            settings |= _adapter("settings").validate_python({key: item}, strict=True)
+        except ValidationError as error:
+            _report(made, ("settings",), error)
+    return settings
+
+
+def _users(made: Draft, value: dict[str, object]) -> dict[str, UserSection]:
+    users: dict[str, UserSection] = {}
+    for key, item in value.items():
+        try:
+            users[key] = _validated(_adapter("users[]"), item)
+        except ValidationError as error:
+            _report(made, ("users", key), error)
+    return users
+
+
+@cache
+def _adapter(name: str) -> TypeAdapter[Any]:
+    if name == "users[]":
+        return TypeAdapter(UserSection)
+    if name.endswith("[]"):
+        return TypeAdapter(_ITEMS[name])
+    return TypeAdapter(SpecSection.model_fields[name].rebuild_annotation())
+
+
+def _validated(adapter: TypeAdapter[Any], value: object) -> Any:
+    """Validates `value`. Quotes, as templates write them, don't matter where the field's type leaves no doubt.
+
+    Raises:
+        ValidationError: it is invalid.
+    """
+    try:
+        return adapter.validate_python(value, strict=True)
+    except ValidationError as error:
+        details = error.errors(include_url=False)
+    value = deepcopy(value)  # aliases share it
+    for detail in details:
+        given, place = detail["input"], detail["loc"]
+        meant = _meant(detail["type"], given)
+        if meant is None:
+            continue
+        if not place:
+            value = meant
+        elif isinstance(value, str | int):  # the short form of a section
+            continue
+        elif isinstance(parent := _value_at(value, place[:-1]), dict | list) and _value_at(value, place) == given:
+            parent[place[-1]] = meant  # type: ignore[index]
+    return adapter.validate_python(value, strict=True)
+
+
+def _meant(kind: str, value: object) -> int | bool | str | None:
+    """The value in the type that the error `kind` asks for: 2 for ``"2"``, and the other way round; else None."""
+    if kind == "string_type" and type(value) is int:
+        return str(value)
+    if kind == "int_type" and isinstance(value, str) and re.fullmatch(r"0|[1-9][0-9]{0,17}", value):
+        return int(value)
+    if kind in ("bool_type", "model_type") and isinstance(value, str):
+        return {"true": True, "false": False}.get(value.lower())
+    return None
+
+
+def _report(made: Draft, at: Path, error: ValidationError) -> None:
+    for detail in error.errors(include_url=False, include_input=False):
+        path = (*at, *(p for p in detail["loc"] if p != "[key]"))
+        kind, context = detail["type"], detail.get("ctx", {})
+        if kind == "extra_forbidden":
+            _unknown(made, path)
+        elif kind == "missing":
+            field_name = path[-1]
+            made.refuse("field-missing", path, "nothing", _description(path) or "a value", f"add  {field_name}:")
+        elif "wanted" in context:
+            made.refuse(kind, path, context["found"], context["wanted"], context["hint"])
+        else:
+            wanted = " ".join(filter(None, [_WANTED.get(kind, detail["msg"]), _bracketed(_description(path))]))
+            value = _value_at(made.document.data, path)
+            made.refuse("wrong-type", path, _found(value, path, made.document), wanted, _type_hint(kind, value, path))
+
+
+def _unknown(made: Draft, path: Path) -> None:
+    key = str(path[-1])
+    found = key_shown(path[:-1], key)
+    model = PasswordSection if path[-3:-1] == ("ssh", "sudo_password") else _MODELS.get(_pattern(path[:-1]))
+    known = [info.alias or name for name, info in model.model_fields.items()] if model else []
+    hint = nearest(key, known)
+    if model is KubernetesSection and key.lower().startswith(_OUTSIDE):
+        hint = "for clients outside Kubernetes, write  expose: {type: LoadBalancer, sourceRanges: [192.0.2.0/24]}"
+    if not hint:
+        homes = [p for p, m in _MODELS.items() if key in m.model_fields and m is not model]
+        hint = f"{found} belongs under {_home(homes[0])}" if homes else "remove it"
+    made.refuse("unknown-key", path, found, "one of " + ", ".join(known), hint, key=True)
+
+
+def _home(pattern: tuple[str, ...]) -> str:
+    return ".".join(pattern).replace(".*", "[]") or "the top level"
+
+
+def _pattern(path: Path) -> tuple[str, ...]:
+    named = path[:1] == ("users",)  # a map whose keys are user names
+    return tuple("*" if isinstance(part, int) or (named and n == 1) else part for n, part in enumerate(path))
+
+
+def _description(path: Path) -> str:
+    while path and isinstance(path[-1], int):
+        path = path[:-1]
+    model = _MODELS.get(_pattern(path[:-1])) if path else None
+    info = model.model_fields.get(str(path[-1])) if model else None
+    return str(info.description or "") if info else ""
+
+
+def _bracketed(text: str) -> str:
+    return f"({text})" if text else ""
+
+
+def _value_at(data: object, path: Path) -> object:
+    for part in path:
+        try:
+            data = data[part]  # type: ignore[index]
+        except (LookupError, TypeError):
+            return data
+    return data
+
+
+def _found(value: object, path: Path, document: Document) -> str:
+    """Describes the value at `path` by its YAML type. Of a secret, only type and length are shown."""
+    if value is None:
+        return "nothing (null)"
+    if isinstance(value, dict):
+        return "a map"
+    if isinstance(value, list):
+        return f"a list of {len(value)}"
+    written = document.written.get(path, str(value))
+    kind = "text" if isinstance(value, str) else "the truth value" if isinstance(value, bool) else "the number"
+    if is_secret(path) or path == ("settings",):  # a pasted redis.conf may have requirepass
+        return f"text of {len(written)} characters, not shown"
+    text = shown(path, written, kind)
+    return f'{kind} "{text}"' if isinstance(value, str) else f"{kind} {text}"
+
+
+def _type_hint(kind: str, value: object, path: Path) -> str:
+    if kind == "string_type" and isinstance(value, bool | int | float):
+        return "quote it" if is_secret(path) else f'write "{str(value).lower()}", with quotes'
+    if kind == "int_type" and isinstance(value, str) and value.strip().isdecimal():
+        return f"write {value.strip()}, without quotes or blanks"
+    if kind == "int_type" and isinstance(value, float) and value.is_integer() and abs(value) < 10**9:
+        return f"write {int(value)}"
+    if kind == "bool_type":
+        return "write true or false, without quotes"
+    if path == ("settings",) and isinstance(value, str | list):
+        return AS_FIELDS
+    if kind == "list_type":
+        return "write [...], or one item a line, each after '- '"
+    return "remove the line to get the default" if value is None else ""

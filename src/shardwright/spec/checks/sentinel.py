@@ -1,0 +1,197 @@
+"""Checks the spec of a deployment with Sentinels, and converts the section `sentinel`.
+
+Rejects fields that have no meaning with Sentinels.
+"""
+
+from __future__ import annotations
+
+from shardwright.spec.checks.draft import Draft
+from shardwright.spec.checks.hosts import all_local, ports_of
+from shardwright.spec.model import SentinelSpec, ServiceManager
+from shardwright.spec.schema.document import HostSection, KubernetesSection, SentinelSection
+
+PORT_DISTANCE = 20_000
+"""Distance from a server's port to the port of the Sentinel next to it: usually 6379 and 26379."""
+REPLICAS = 2
+"""Default number of replicas, so that each of three Sentinels runs next to a server."""
+MEANINGLESS = {
+    "shards": "there is one primary; replicas says how many copies it has",
+    "bus_offset": "only nodes of a cluster have a bus",
+}
+"""Top-level fields that have no meaning with Sentinels, and why."""
+
+
+def settle(draft: Draft) -> None:
+    """Sets the defaults of the mode: one primary, replicas for three Sentinels, and the service manager.
+
+    Must run before all checks.
+    """
+    if draft.with_sentinels:
+        draft.sections["shards"] = 1
+        if not draft.given("replicas"):
+            draft.sections["replicas"] = REPLICAS
+        if not draft.given("service_manager") and all_local(draft):
+            draft.sections["service_manager"] = ServiceManager.DIRECT
+        section, replicas = draft.get("sentinel", SentinelSection), draft.number("replicas")
+        if draft.on_kubernetes and section and "count" not in section.model_fields_set and replicas:
+            draft.sections["sentinel"] = section.model_copy(update={"count": max(3, replicas // 2 * 2 + 1)})
+
+
+def check(draft: Draft) -> None:
+    """Adds every problem with Sentinels to `draft`."""
+    if not draft.with_sentinels:
+        if draft.given("sentinel"):
+            wanted = "mode: sentinel"
+            draft.refuse("mode-unlike", ("sentinel",), f"mode: {draft.mode}", wanted, f"write  {wanted}", key=True)
+        for index, host in draft.hosts:
+            if not host.instances and "mode" in draft.sections:
+                hint = "a host without a server runs a Sentinel, which needs  mode: sentinel"
+                draft.refuse(
+                    "instances-out-of-range", ("hosts", index, "instances"), "0", "from 1 to 256 servers", hint
+                )
+        return
+    for name, reason in MEANINGLESS.items():
+        if draft.given(name):
+            draft.refuse("not-with-sentinels", (name,), name, "none with mode: sentinel", reason, key=True)
+    _settings(draft)
+    section = draft.get("sentinel", SentinelSection)
+    if section is not None:
+        _numbers(draft, section)
+        _ports(draft, section)
+        _pods(draft, section)
+
+
+def section_of(draft: Draft) -> SentinelSpec | None:
+    """The section `sentinel` as a value; None in a cluster."""
+    section = draft.get("sentinel", SentinelSection)
+    if section is None or not draft.with_sentinels:
+        return None
+    return SentinelSpec(
+        primary_name=section.primary_name or str(draft.sections["name"]),
+        count=section.count,
+        quorum=section.quorum or _majority(section),
+        down_after=section.down_after,
+        failover_timeout=section.failover_timeout,
+        parallel_syncs=section.parallel_syncs,
+    )
+
+
+def serverless_ports(draft: Draft, host: HostSection) -> tuple[int, ...]:
+    """The ports of the seats on `host` that have only a Sentinel.
+
+    A host without servers has one. With two servers and no such host, the third Sentinel runs on the last host, because
+    the first one starts with the primary. A host that leaves may have been the last one.
+    """
+    first = draft.number("port")
+    if not draft.with_sentinels or first is None:
+        return ()
+    if not host.instances:
+        return (first,)
+    if _lacks_third_host(draft) and (host.leaving or [host] == _staying(draft)[-1:]):
+        return (max(ports_of(draft, host)) + 1,)
+    return ()
+
+
+def _staying(draft: Draft) -> list[HostSection]:
+    return [host for _, host in draft.hosts if not host.leaving]
+
+
+def _lacks_third_host(draft: Draft) -> bool:
+    """Whether three Sentinels must share the hosts of two servers."""
+    section = draft.get("sentinel", SentinelSection)
+    smallest = draft.number("replicas") == 1 and section is not None and section.count == 3
+    return smallest and all(host.instances for host in _staying(draft))
+
+
+def _majority(section: SentinelSection) -> int:
+    return section.count // 2 + 1
+
+
+def _settings(draft: Draft) -> None:
+    settings = draft.sections.get("settings")
+    for name, value in settings.items() if isinstance(settings, dict) else ():
+        if name.lower().startswith("cluster-"):
+            wanted = "no settings of a cluster with mode: sentinel"
+            draft.refuse("not-with-sentinels", ("settings", name), name, wanted, "remove it", key=True)
+        if name.lower() in ("replica-priority", "slave-priority") and value in ("0", "1"):
+            hint = "remove it: Sentinels promote no replica with 0, and a planned failover needs 1"
+            draft.refuse("priority-too-low", ("settings", name), f"{name} {value}", "at least 2", hint)
+        if name.lower() in ("min-replicas-to-write", "min-slaves-to-write") and value == "0":
+            if draft.number("replicas") == 1:  # it is the default then
+                continue
+            hint = "a primary that is cut off would accept writes until the network is back, and then lose them"
+            draft.warn("loss-unbounded", ("settings", name), f"{name} 0", "at least 1, the default", hint)
+
+
+def _numbers(draft: Draft, section: SentinelSection) -> None:
+    """Checks for an odd number of Sentinels, a place for each, and a quorum of more than half of them."""
+    count, replicas = section.count, draft.number("replicas")
+    if count % 2 == 0:
+        hint = f"{count} survive the loss of no more Sentinels than {count - 1} do"
+        draft.refuse("sentinels-even", ("sentinel", "count"), str(count), "an odd number, at least 3", hint)
+    elif replicas == 0:
+        hint = "for one server, write  mode: standalone"
+        draft.refuse("sentinels-without-server", ("replicas",), "0 replicas", "a replica that can take over", hint)
+    elif replicas is not None and (draft.hosts_complete or draft.on_kubernetes):
+        _places(draft, count, 1 + replicas)
+    if section.quorum is not None and not _majority(section) <= section.quorum <= count:
+        wanted = f"{_majority(section)} to {count}: more than half of the Sentinels"
+        draft.refuse("quorum-no-majority", ("sentinel", "quorum"), str(section.quorum), wanted)
+
+
+def _places(draft: Draft, count: int, servers: int) -> None:
+    """Checks that each Sentinel has a server or a host of its own, and that each host without a server gets one."""
+    staying = _staying(draft)
+    serverless = sum(not host.instances for host in staying)
+    if serverless > count:
+        found, hint = f"{serverless} hosts with instances: 0", "remove some of them, or raise sentinel.count"
+        draft.refuse(
+            "hosts-without-sentinel", ("hosts",), found, f"at most {count}, one for each Sentinel", hint, key=True
+        )
+    elif staying and _lacks_third_host(draft):
+        found = f"2 of 3 Sentinels on {staying[-1].name}, so nothing fails over while that host is down"
+        hint = "add a small third host with  instances: 0"
+        if len(staying) > 1:
+            draft.warn("sentinels-share-host", ("replicas",), found, "a host for each Sentinel", hint)
+    elif count > servers + serverless:
+        hint = f"write  replicas: {count - 1 - serverless}"
+        hint += "" if draft.on_kubernetes else "  and add their hosts; or add hosts with  instances: 0"
+        found = f"{count} Sentinels and {servers} servers"
+        draft.refuse("sentinels-without-server", ("replicas",), found, "a server or a host for each Sentinel", hint)
+
+
+def _ports(draft: Draft, section: SentinelSection) -> None:
+    """Checks that there are not too many servers, and that each Sentinel has a free port."""
+    replicas, servers = draft.number("replicas"), 0
+    for index, host in draft.hosts:
+        ports = ports_of(draft, host)
+        servers += 0 if host.leaving else len(ports)
+        if replicas is not None and servers > 1 + replicas:
+            hint = "remove the other ports, or raise replicas"
+            wanted = f"1 primary + {replicas} replicas = {1 + replicas}"
+            draft.refuse("too-many-instances", ("hosts", index), f"{servers} servers", wanted, hint)
+        for port in (*ports[: section.count], *serverless_ports(draft, host)):
+            own = port + PORT_DISTANCE
+            if own > 65_535 or own in ports:
+                found = f"port {port} + {PORT_DISTANCE} = {own} for the Sentinel beside it"
+                wanted = "a port up to 65535 that no server has"
+                hint = f"use ports up to {65_535 - PORT_DISTANCE}"
+                draft.refuse("sentinel-port", ("hosts", index), found, wanted, hint)
+
+
+def _pods(draft: Draft, section: SentinelSection) -> None:
+    """Checks that each pod gets a Sentinel, and that its name and port are known."""
+    kube, pods = draft.get("kubernetes", KubernetesSection), 1 + (draft.number("replicas") or 0)
+    if kube is None or not draft.on_kubernetes:
+        return
+    if section.count < pods:
+        found, hint = f"{pods} pods and {section.count} Sentinels", "write  replicas: 2  or 4, and no sentinel.count"
+        draft.refuse("sentinels-unlike-pods", ("replicas",), found, "an odd number of pods, each with a Sentinel", hint)
+    if not kube.namespace and not kube.nodes and not draft.given("tls"):  # nodes and tls have their own check
+        hint = "add  namespace: default;  Sentinels name the Services with their namespace"
+        draft.refuse("field-missing", ("kubernetes", "namespace"), "nothing", "the namespace of the pods", hint)
+    if kube.adopt:
+        wanted, hint = "none with mode: sentinel", "it moves the slots of a cluster"
+        draft.refuse("not-with-sentinels", ("kubernetes", "adopt"), "adopt", wanted, hint, key=True)
+    if (port := draft.number("port") or 0) + PORT_DISTANCE > 65_535:
+        draft.refuse("sentinel-port", ("port",), str(port), f"at most {65_535 - PORT_DISTANCE}")

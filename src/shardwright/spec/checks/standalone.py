@@ -1,0 +1,68 @@
+"""Checks the spec of a single server: `mode: standalone`.
+
+It accepts only what `mode: sentinel` accepts, too, so that the server can get replicas and Sentinels later.
+"""
+
+from __future__ import annotations
+
+from shardwright.spec.checks.draft import Draft
+from shardwright.spec.checks.hosts import all_local, ports_of
+from shardwright.spec.model import ServiceManager
+from shardwright.spec.schema.document import KubernetesSection
+
+WANTED = "none with mode: standalone"
+MEANINGLESS = {
+    "shards": "one server has all keys",
+    "bus_offset": "only nodes of a cluster have a bus",
+}
+"""Top-level fields that have no meaning for a single server, and why."""
+GROW = "for replicas and failover, write  mode: sentinel"
+
+
+def settle(draft: Draft) -> None:
+    """Sets the defaults of the mode: one server, and the service manager. Must run before all checks."""
+    if not draft.standalone:
+        return
+    if replicas := draft.number("replicas") if draft.given("replicas") else 0:
+        draft.refuse("not-standalone", ("replicas",), f"replicas: {replicas}", WANTED, GROW)
+    draft.sections |= {"shards": 1, "replicas": 0}
+    if not draft.given("service_manager") and all_local(draft):
+        draft.sections["service_manager"] = ServiceManager.DIRECT
+
+
+def check(draft: Draft) -> None:
+    """Adds every problem with a single server to `draft`."""
+    if not draft.standalone:
+        return
+    for name, reason in MEANINGLESS.items():
+        if draft.given(name):
+            draft.refuse("not-standalone", (name,), name, WANTED, reason, key=True)
+    settings = draft.sections.get("settings")
+    for name in settings if isinstance(settings, dict) else ():
+        if name.lower().startswith("cluster-"):
+            draft.refuse("not-standalone", ("settings", name), name, WANTED, "remove it", key=True)
+    _hosts(draft)
+    _pod(draft)
+
+
+def _hosts(draft: Draft) -> None:
+    servers = 0
+    for index, host in draft.hosts:
+        if host.leaving:
+            hint = "to move the server, restore a backup on the new host; or change to  mode: sentinel  first"
+            draft.refuse("not-standalone", ("hosts", index, "leaving"), "leaving", WANTED, hint, key=True)
+            continue
+        servers += len(ports_of(draft, host))
+        if servers > 1:
+            draft.refuse("too-many-instances", ("hosts", index), f"{servers} servers", "one server", GROW)
+
+
+def _pod(draft: Draft) -> None:
+    kube = draft.get("kubernetes", KubernetesSection)
+    if kube is None or not draft.on_kubernetes:
+        return
+    if not kube.namespace and not kube.nodes and not draft.given("tls"):  # nodes and tls have their own check
+        hint = "add  namespace: default;  the server is known by its Service and namespace"
+        draft.refuse("field-missing", ("kubernetes", "namespace"), "nothing", "the namespace of the pod", hint)
+    if kube.adopt:
+        draft.refuse("not-standalone", ("kubernetes", "adopt"), "adopt", WANTED, "it moves slots", key=True)

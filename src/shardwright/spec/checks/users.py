@@ -1,0 +1,147 @@
+"""Checks the users of the servers: all can log in, none is open, and shardwright and the replicas keep access.
+
+Reads passwords like `checks.security`, and opens no connections.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from shardwright.engines import Role, VersionRange, engine_of
+from shardwright.engines.acl_roles import acl_rules, split_rules
+from shardwright.engines.rules import UNCHECKED, check_rule, engine_rules
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.secret import Secret
+from shardwright.spec.checks.draft import Draft
+from shardwright.spec.checks.security import FIELDS, is_given, passwords, read_hashes
+from shardwright.spec.model import UserSpec
+from shardwright.spec.schema.document import EngineSection
+from shardwright.spec.schema.security import SecuritySection, UserSection
+from shardwright.spec.values.names import quoted
+
+LINKS = "+replconf"
+"""A replica that logged in as `default` keeps reporting its offset with REPLCONF. Without this right, limiting
+`default` would break its link."""
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
+
+
+def check(draft: Draft, env: Mapping[str, str] | None, default: Mapping[str, Secret]) -> tuple[UserSpec, ...]:
+    """Adds every problem with users to `draft`, and returns the users in it.
+
+    Args:
+        draft: draft of the spec.
+        env: environment variables that passwords are read from; None: no password is read.
+        default: passwords of the user `default`, which are under `security`.
+    """
+    sections = draft.sections.get("users") or {}
+    users = tuple(_user(draft, name, section, env) for name, section in sections.items())
+    if sections:
+        if env is not None:
+            _apart(draft, users, default)
+        known = {
+            name for name, section in sections.items() if is_given(section.password) or not is_given(section.hashes)
+        }
+        _ways_in(draft, {user.name: user.role for user in users if user.name in known}, "password" in default)
+    return users
+
+
+def is_user_name(name: str) -> bool:
+    """Whether `cluster.yml` accepts this name for a user."""
+    return _NAME.fullmatch(name) is not None
+
+
+def _user(draft: Draft, name: str, section: UserSection, env: Mapping[str, str] | None) -> UserSpec:
+    if not is_user_name(name):
+        wanted = "1 to 64 of letters, digits, '.', '_', '@' and '-', a letter or digit first"
+        draft.refuse("user-name-malformed", ("users", name), quoted(name), wanted, key=True)
+    role, given = Role(section.role), [field for field in (*FIELDS, "hashes") if is_given(getattr(section, field))]
+    if name == DEFAULT and given:
+        hint = "the passwords of the user default belong there"
+        wanted = f"security.{given[0] if given[0] in FIELDS else 'password'}"
+        draft.refuse("user-default-password", ("users", name, given[0]), "a password", wanted, hint)
+    elif role is Role.NONE and given:
+        hint = "a user with role none can't log in: remove the line"
+        draft.refuse("user-off-password", ("users", name, given[0]), "a password", "none", hint)
+    elif role is not Role.NONE and name != DEFAULT and "password" not in given and not _needs_only_hashes(section):
+        hint = f"add  password: {{env: {re.sub('[^A-Z0-9]', '_', name.upper())}_PASSWORD}}"
+        draft.refuse("user-password-missing", ("users", name), "no password", "a password", hint)
+    found = {} if name == DEFAULT else passwords(draft, section, ("users", name), env)
+    engine = draft.get("engine", EngineSection)
+    product = engine_of(engine.product).product if engine is not None else ""
+    if engine is not None:
+        _rules(draft, name, section, product, VersionRange.parse(engine.version))
+    links = (LINKS,) if name == DEFAULT and role is not Role.NONE else ()
+    further = (*section.rules, *links)
+    rules = acl_rules(role, product, section.keys, section.channels, further)
+    if section.acl:
+        rules = (*split_rules(section.acl), *further)
+    hashes = read_hashes(draft, section.hashes, ("users", name, "hashes"), env)
+    return UserSpec(
+        name,
+        role,
+        rules=rules,
+        hashes=hashes,
+        password=found.get("password"),
+        previous=found.get("previous"),
+        retired=found.get("retired"),
+    )
+
+
+def _needs_only_hashes(section: UserSection) -> bool:
+    """Replicas and exporters get their password from shardwright, so it must know that."""
+    return is_given(section.hashes) and section.role not in (Role.REPLICATION, Role.EXPORTER)
+
+
+def _rules(draft: Draft, name: str, section: UserSection, product: str, versions: VersionRange) -> None:
+    """Checks that the engine has the commands and categories in the rules of a user."""
+    at = ("users", name)
+    if section.acl and (section.keys is not None or section.channels is not None):
+        hint = "write the patterns into acl, such as  ~shop:* &shop:*"
+        draft.refuse("rule-malformed", (*at, "acl"), "acl beside keys or channels", "one of them", hint)
+    own = engine_rules(product, split_rules(section.acl), with_modules=bool(draft.sections.get("modules")))
+    places = [((*at, "rules", index), rule) for index, rule in enumerate(section.rules)]
+    for place, rule in (*places, *(((*at, "acl"), rule) for rule in own)):
+        for problem in check_rule(product, versions, rule):
+            add = draft.warn if problem.code == UNCHECKED else draft.refuse
+            add(problem.code, place, problem.found, problem.wanted, problem.hint)
+
+
+def _apart(draft: Draft, users: tuple[UserSpec, ...], default: Mapping[str, Secret]) -> None:
+    """Each user needs its own password: whoever knows a shared one can log in as either user."""
+    owners = {default["password"]: "security.password"} if "password" in default else {}
+    for user in users:
+        if user.password is None:
+            continue
+        if user.password in owners:
+            found = f"the same password as {owners[user.password]}"
+            draft.refuse("user-password-shared", ("users", user.name, "password"), found, "a password of its own")
+        owners.setdefault(user.password, f"users.{user.name}.password")
+
+
+def _ways_in(draft: Draft, roles: Mapping[str, Role], has_default: bool) -> None:
+    """Checks that the user `default` is not open, and that shardwright and replicas can log in if it is limited."""
+    security = draft.get("security", SecuritySection)
+    if (
+        security is not None
+        and not security.open
+        and not has_default
+        and roles.get(DEFAULT) is not Role.NONE
+        and not is_given(security.password)
+    ):
+        hint = "add  default: {role: none}  under users to switch it off, or give it a password as security.password"
+        draft.refuse(
+            "users-default-open",
+            ("users",),
+            "no password for the user default",
+            "a password for it, or role none",
+            hint,
+        )
+    if roles.get(DEFAULT, Role.OPERATOR) is Role.OPERATOR:
+        return
+    named = {role for name, role in roles.items() if name != DEFAULT}
+    for role, who in ((Role.OPERATOR, "deploys"), (Role.REPLICATION, "replicas")):
+        if role not in named:
+            hint = f"add  {role}: {{role: {role}, password: {{env: {role.upper()}_PASSWORD}}}}  under users"
+            wanted = f"a user with role {role}, for {who}"
+            draft.refuse("users-no-login", ("users", DEFAULT), "default is limited", wanted, hint)

@@ -1,0 +1,1 @@
+"""The files and programs of this machine that a spec names."""

@@ -1,0 +1,514 @@
+"""The contents of `cluster.yml`, fully validated.
+
+Knows nothing of YAML or line numbers: the loader (`spec.load`) does. Version ranges stay text here, because only
+`engines` can compare versions.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from pathlib import PurePosixPath
+from typing import Any
+
+from shardwright.engines.acl_roles import Role
+from shardwright.model.auth_state import DEFAULT
+from shardwright.model.login import Login
+from shardwright.model.secret import Secret
+from shardwright.model.server_modules import Module
+from shardwright.spec.model.backup_schedule import BackupSchedule
+from shardwright.spec.model.expose import Expose
+from shardwright.spec.model.firewall import FirewallSpec
+from shardwright.spec.model.mounts import MountSpec
+from shardwright.spec.model.policies import DEFAULT_IDS, NetworkRules, Patch, pod_security
+from shardwright.spec.model.repository import Repository
+from shardwright.spec.model.sidecars import Sidecar
+from shardwright.spec.model.tls import AuthClients, Tls
+
+
+class Product(StrEnum):
+    """What is installed: Redis or Valkey from the distribution, or the Valkey that this package contains."""
+
+    REDIS = "redis"
+    VALKEY = "valkey"
+    BUNDLED = "bundled"
+
+
+class Mode(StrEnum):
+    """What the servers form: a cluster with hash slots, one primary watched by Sentinels, or a single server."""
+
+    CLUSTER = "cluster"
+    SENTINEL = "sentinel"
+    STANDALONE = "standalone"
+
+    @property
+    def sharded(self) -> bool:
+        """Whether the keys are spread over shards whose servers talk over a cluster bus. If not, there is one shard."""
+        return self is Mode.CLUSTER
+
+
+class Platform(StrEnum):
+    """Where the servers run: on VMs, bare metal or this machine; or in pods."""
+
+    HOSTS = "hosts"
+    KUBERNETES = "kubernetes"
+
+
+class ServiceManager(StrEnum):
+    """What starts and supervises the servers. `AUTO` takes what the host has: systemd, else OpenRC, else direct."""
+
+    AUTO = "auto"
+    SYSTEMD = "systemd"
+    OPENRC = "openrc"
+    DIRECT = "direct"
+
+
+class Transport(StrEnum):
+    """How the control machine connects to nodes: by TCP, or through the hosts' ssh connections."""
+
+    DIRECT = "direct"
+    SSH = "ssh"
+
+
+class Domain(StrEnum):
+    """Failure domain in which a shard may have only one member."""
+
+    NONE = "none"
+    HOST = "host"
+    RACK = "rack"
+    ZONE = "zone"
+
+
+@dataclass(frozen=True, slots=True)
+class EngineChoice:
+    """Product, version range as written (``"any"``, ``"7.0"``, ``">=8,<9"``), and the path of a bundle, if given."""
+
+    product: Product
+    version: str = "any"
+    bundle: str | None = None
+    suite: str | None = None
+    """Another Debian suite to install from, such as ``bookworm-backports``; None: the suites of the host."""
+    program: str | None = None
+    """Path of a server that the user provides on the hosts."""
+    repository: Repository | None = None
+
+    @property
+    def from_bundle(self) -> bool:
+        """Whether the servers come from a bundle: the default one, or the one in `bundle`."""
+        return self.product is Product.BUNDLED or self.bundle is not None
+
+
+@dataclass(frozen=True, slots=True)
+class Ssh:
+    """How to log in to a host. Where a field is None, the user's ssh configuration decides.
+
+    `key`, `known_hosts` and `config` are paths on the control machine.
+    """
+
+    user: str | None = None
+    port: int | None = None
+    key: str | None = None
+    known_hosts: str | None = None
+    strict_host_key: bool = True
+    sudo: bool = True
+    jump: str | None = None
+    sudo_password: Secret | None = None
+    config: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class HostSpec:
+    """One machine that runs `len(ports)` servers.
+
+    `address` is the IP address that the servers listen on; others use `announced`. `connect` is the target of ssh;
+    ``@local`` is the control machine itself. `hostname` is the name that the servers announce to clients. `leaving`:
+    the host is reachable, but all servers are to be moved away from it.
+    """
+
+    name: str
+    address: str
+    ports: tuple[int, ...]
+    zone: str = ""
+    rack: str = ""
+    connect: str = ""
+    ssh: Ssh = field(default_factory=Ssh)
+    leaving: bool = False
+    hostname: str = ""
+    sentinel: bool = False
+    """Whether the inventory asks for a Sentinel on this host."""
+    serverless_ports: tuple[int, ...] = ()
+    """The ports of its seats that have a Sentinel, but no server. Nothing listens on these ports themselves."""
+    announce: str = ""
+    """The IP address that a NAT translates to `address`; empty if the host is not behind NAT."""
+    dns_names: tuple[tuple[str, str], ...] = ()
+    """The DNS names that were given for `address` and `announce`, each with its IP address."""
+
+    @property
+    def announced(self) -> str:
+        """The IP address by which other hosts, clients and shardwright know the host."""
+        return self.announce or self.address
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The IP addresses that its connections may come from: `announced`, and `address` if that differs."""
+        return tuple(dict.fromkeys((self.announced, self.address)))
+
+    @property
+    def paths(self) -> tuple[tuple[str, str, str], ...]:
+        """Zone, rack and host of each of its servers."""
+        return ((self.zone, self.rack, self.name),) * len(self.ports)
+
+
+@dataclass(frozen=True, slots=True)
+class Persistence:
+    """What survives a restart.
+
+    `save` holds RDB save points as (seconds, changes). If it is empty and `aof` is off, a restart loses all data.
+    """
+
+    aof: bool = True
+    fsync: str = "everysec"
+    save: tuple[tuple[int, int], ...] = ((3600, 1), (300, 100), (60, 10_000))
+
+
+@dataclass(frozen=True, slots=True)
+class UserSpec:
+    """One user of the servers. They accept `previous` as well as `password`, and reject `retired`.
+
+    `rules` are the user's ACL rules for keys, channels and commands. `hashes` are the SHA-256 of further passwords,
+    which shardwright does not know. `also_valid` and `also_retired` are not in `cluster.yml`: they come from a rotation
+    that a reconciler has begun.
+    """
+
+    name: str
+    role: Role
+    password: Secret | None = None
+    previous: Secret | None = None
+    retired: Secret | None = None
+    rules: tuple[str, ...] = ()
+    hashes: tuple[Secret, ...] = ()
+    also_valid: tuple[Secret, ...] = ()
+    also_retired: tuple[Secret, ...] = ()
+
+    @property
+    def enabled(self) -> bool:
+        """Whether it may log in."""
+        return self.role is not Role.NONE
+
+    @property
+    def valid(self) -> tuple[Secret, ...]:
+        """The passwords that servers should accept."""
+        given = (self.password, *self.all_previous) if self.enabled else ()
+        return tuple(secret for secret in given if secret is not None)
+
+    @property
+    def all_previous(self) -> tuple[Secret, ...]:
+        """The passwords that are valid beside `password`."""
+        return self.also_valid if self.previous is None else (self.previous, *self.also_valid)
+
+    @property
+    def all_retired(self) -> tuple[Secret, ...]:
+        """The passwords that servers should reject."""
+        return self.also_retired if self.retired is None else (self.retired, *self.also_retired)
+
+    @property
+    def logins(self) -> tuple[Login, ...]:
+        """One login for each password. The first is the one that servers should accept."""
+        given = (self.password, *self.all_previous, *self.all_retired)
+        return tuple(Login(secret, self.name) for secret in given if secret is not None)
+
+
+@dataclass(frozen=True, slots=True)
+class Security:
+    """Who may log in to the servers, and which users shardwright and the replicas log in as.
+
+    The first fields are for the user `default`. It has no password only if all addresses are loopback, `open` is set,
+    or the user is switched off. Servers accept `previous` as well, and reject `retired`; running servers may still know
+    only one of these. `users` are the users in `cluster.yml`; `default` is among them only if its rights are limited.
+    """
+
+    password: Secret | None = None
+    open: bool = False
+    previous: Secret | None = None
+    retired: Secret | None = None
+    users: tuple[UserSpec, ...] = ()
+    also_valid: tuple[Secret, ...] = ()
+    also_retired: tuple[Secret, ...] = ()
+
+    @property
+    def default(self) -> UserSpec:
+        """The user of clients that log in without a user name."""
+        named = next((user for user in self.users if user.name == DEFAULT), None)
+        named = named or UserSpec(DEFAULT, Role.OPERATOR, rules=("~*", "&*", "+@all"))
+        named = replace(named, also_valid=self.also_valid, also_retired=self.also_retired)
+        return replace(named, password=self.password, previous=self.previous, retired=self.retired)
+
+    @property
+    def others(self) -> tuple[UserSpec, ...]:
+        """All users but `default`."""
+        return tuple(user for user in self.users if user.name != DEFAULT)
+
+    @property
+    def sidecar_login(self) -> Login | None:
+        """The login of exporters and proxies, with the old password while it changes: Sentinels learn the new one last."""
+        exporters = (user for user in self.others if user.role is Role.EXPORTER and user.valid)
+        return next((Login(user.previous or user.valid[0], user.name) for user in exporters), None)
+
+    @property
+    def closed(self) -> bool:
+        """Whether servers have passwords. They reject clients without one, unless `open` is set beside `users`."""
+        return self.password is not None or bool(self.users)
+
+    @property
+    def requires_login(self) -> bool:
+        """Whether servers reject clients without a password."""
+        return self.closed and not self.open
+
+    @property
+    def login(self) -> Login | None:
+        """The login of shardwright: the first operator, else `default`; None if servers need no password."""
+        return next(iter(self._first(Role.OPERATOR).logins), None)
+
+    @property
+    def replication(self) -> Login | None:
+        """The login of replicas at their primaries, and of the scripts on the hosts."""
+        return next(iter(self._first(Role.REPLICATION).logins), None)
+
+    @property
+    def logins(self) -> tuple[Login, ...]:
+        """All known logins. The first are the most likely to have the right to change a server."""
+        users = (self._first(Role.OPERATOR), self.default, *self.others)
+        return tuple(dict.fromkeys(login for user in users for login in user.logins))
+
+    def _first(self, role: Role) -> UserSpec:
+        return next((user for user in self.others if user.role is role and user.valid), self.default)
+
+
+@dataclass(frozen=True, slots=True)
+class Paths:
+    """Absolute directories on the hosts. The loader sets defaults that suit the service manager."""
+
+    prefix: PurePosixPath = PurePosixPath("/opt/shardwright")
+    config: PurePosixPath = PurePosixPath("/etc/shardwright")
+    data: PurePosixPath = PurePosixPath("/var/lib/shardwright")
+    run: PurePosixPath = PurePosixPath("/run/shardwright")
+    log: PurePosixPath = PurePosixPath("/var/log/shardwright")
+
+
+class Access(StrEnum):
+    """How the control machine connects to pods: through the API server, or directly by TCP."""
+
+    PORT_FORWARD = "port-forward"
+    DIRECT = "direct"
+
+
+@dataclass(frozen=True, slots=True)
+class StorageClass:
+    """A StorageClass that shardwright creates for a cluster; the fields are those of Kubernetes."""
+
+    provisioner: str
+    parameters: tuple[tuple[str, str], ...] = ()
+    mount_options: tuple[str, ...] = ()
+
+    @property
+    def on_nfs(self) -> bool:
+        """Whether nodes need the NFS client."""
+        return "nfs" in self.provisioner
+
+    @property
+    def open_to_all(self) -> bool:
+        """Whether the driver lets all users write to a new volume."""
+        return self.on_nfs and dict(self.parameters).get("mountPermissions") == "0777"
+
+
+@dataclass(frozen=True, slots=True)
+class NfsExport:
+    """A directory on an NFS server. It has one subdirectory for each pod, named after the pod.
+
+    Clients mount `path`; the server itself knows it as `directory`. `host` is the server, if ssh reaches it.
+    """
+
+    server: str
+    path: str
+    mount_options: tuple[str, ...] = ()
+    directory: str = ""
+    host: HostSpec | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class KubernetesSpec:
+    """Where the pods of a cluster run, and their settings.
+
+    Attributes:
+        image: image of the server, with tag or digest; empty until the image of the bundled engine is built.
+        nodes: nodes that pods may use, and how ssh reaches them; empty if shardwright does not prepare the nodes.
+        bundles: paths of the bundles for nodes with another architecture than that of `engine`.
+        pull_policy: when a node pulls the image, as in Kubernetes.
+        context: context of the kubeconfig; empty for the current one.
+        kubeconfig: path on the control machine; empty for the default files.
+        namespace: empty for the context's namespace.
+        access: how the control machine connects to pods.
+        port: client port of each pod.
+        storage_class: StorageClass of the volumes; empty for the default class.
+        made_class: this class, if the deploy creates it.
+        export: NFS export of the volumes, if the deploy creates each volume; there is no class then.
+        local: directory on each node for local volumes; empty for none.
+        storage_size: size of each volume, as in Kubernetes: ``10Gi``.
+        empty_dir: whether the pods have no claims, so that a new pod is a new server.
+        expose: the Services for clients outside Kubernetes; None for none.
+        adopt: labels of the pods of a cluster that somebody else made, as (name, value). Its data moves to our pods.
+        labels: labels of every object, as (name, value).
+        annotations: annotations of every pod, as (name, value).
+        security: the given fields of the pods' securityContext, as JSON text.
+        network: the rules for the NetworkPolicies; None for no policy.
+        patches: patches for the pods and Services.
+        pod: more fields of each pod, as in Kubernetes: (name, JSON text).
+        affinity: the user's rules for the scheduler, as JSON text.
+        max_unavailable: how many pods drains may take at once.
+        resources: resources of the server's container, as JSON text.
+        sidecar_resources: resources of each other container, as JSON text.
+        memory: memory limit of a container in bytes; 0 for none.
+        heal_after: seconds after which the members of a silent node get new volumes on other nodes; 0 for never.
+        retire_after: the same for members that wait for their local volumes on a drained node.
+    """
+
+    image: str
+    nodes: tuple[HostSpec, ...] = ()
+    bundles: tuple[str, ...] = ()
+    pull_policy: str = "IfNotPresent"
+    context: str = ""
+    kubeconfig: str = ""
+    namespace: str = ""
+    access: Access = Access.PORT_FORWARD
+    port: int = 6379
+    storage_class: str = ""
+    made_class: StorageClass | None = None
+    export: NfsExport | None = None
+    local: str = ""
+    storage_size: str = "10Gi"
+    empty_dir: bool = False
+    expose: Expose | None = None
+    adopt: tuple[tuple[str, str], ...] = ()
+    labels: tuple[tuple[str, str], ...] = ()
+    annotations: tuple[tuple[str, str], ...] = ()
+    security: str = DEFAULT_IDS
+    network: NetworkRules | None = field(default_factory=NetworkRules)
+    patches: tuple[Patch, ...] = ()
+    pod: tuple[tuple[str, str], ...] = ()
+    affinity: str = "{}"
+    max_unavailable: int = 1
+    resources: str = "{}"
+    sidecar_resources: str = "{}"
+    memory: int = 0
+    heal_after: int = 0
+    retire_after: int = 0
+
+    @property
+    def security_context(self) -> dict[str, Any]:
+        """The securityContext of the pods.
+
+        For an fsGroup, the kubelet walks through the volume. Under root_squash it may not, and the pod never starts again.
+        """
+        return pod_security(self.security, owns_volumes=not (self.made_class and self.made_class.open_to_all))
+
+
+@dataclass(frozen=True, slots=True)
+class SentinelSpec:
+    """The Sentinels of a deployment.
+
+    Attributes:
+        primary_name: name that clients use to ask Sentinels for the primary.
+        count: number of Sentinels.
+        quorum: number of Sentinels that must agree that the primary is down.
+        down_after: seconds without an answer after which a server counts as down.
+        failover_timeout: seconds that a failover may take; the next one of the same primary waits for twice as long.
+        parallel_syncs: number of replicas that switch to a new primary at the same time.
+    """
+
+    primary_name: str
+    count: int
+    quorum: int
+    down_after: int
+    failover_timeout: int
+    parallel_syncs: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterSpec:
+    """All that the operator wants of one environment.
+
+    `bus_offset` is added to a client port to get the bus port. `settings` are directives of the servers, as written,
+    sorted by name. `spread` is the failure domain in which a shard may have only one member. With Sentinels there is
+    one shard: the primary and its replicas. `backups` are the directories on the hosts that are meant for backups.
+    """
+
+    name: str
+    engine: EngineChoice
+    shards: int
+    replicas: int
+    hosts: tuple[HostSpec, ...]
+    bus_offset: int = 10_000
+    settings: tuple[tuple[str, str], ...] = ()
+    persistence: Persistence = field(default_factory=Persistence)
+    mounts: tuple[MountSpec, ...] = ()
+    backups: tuple[str, ...] = ()
+    security: Security = field(default_factory=Security)
+    service_manager: ServiceManager = ServiceManager.AUTO
+    transport: Transport = Transport.DIRECT
+    spread: Domain = Domain.HOST
+    paths: Paths = field(default_factory=Paths)
+    user: str = "shardwright"
+    canary: bool = True
+    mode: Mode = Mode.CLUSTER
+    platform: Platform = Platform.HOSTS
+    kubernetes: KubernetesSpec | None = None
+    tls: Tls | None = None
+    sentinel: SentinelSpec | None = None
+    exporter: Sidecar | None = None
+    haproxy: Sidecar | None = None
+    backup: BackupSchedule | None = None
+    firewall: FirewallSpec | None = None
+    modules: tuple[Module, ...] = ()
+    from_inventory: bool = False
+    """Whether an inventory gave the hosts."""
+    primary_zone: str = ""
+    """The zone in which runs leave the primaries; empty for none."""
+
+    @property
+    def nodes_wanted(self) -> int:
+        """Number of servers: each shard has one primary and `replicas` replicas."""
+        return self.shards * (1 + self.replicas)
+
+    @property
+    def is_plain_cache(self) -> bool:
+        """Whether only replicas keep the data while a server restarts."""
+        on_exit = (value.lower().split() for name, value in self.settings if name.lower() == "shutdown-on-sigterm")
+        saves = self.persistence.aof or self.persistence.save or any("save" in flags for flags in on_exit)
+        return bool(self.replicas) and not saves
+
+    @property
+    def runs_bundled_engine(self) -> bool:
+        """Whether the servers come from the bundle in shardwright's package, not from the user's bundle or image."""
+        image = self.kubernetes.image if self.kubernetes is not None else ""
+        is_built_here = not image or image.startswith("shardwright.invalid/")
+        return self.engine.product is Product.BUNDLED and self.engine.bundle is None and is_built_here
+
+    @property
+    def allows_dns_certificates(self) -> bool:
+        """Whether the user's certificates may lack the hosts' addresses, because clients are sent to hostnames."""
+        named = self.setting("cluster-preferred-endpoint-type", "").lower() == "hostname"
+        return self.tls is not None and bool(self.tls.ca) and self.mode.sharded and named
+
+    @property
+    def needs_client_usage(self) -> bool:
+        """Whether servers ask each other for certificates. The cluster bus always does."""
+        return self.tls is not None and (self.mode.sharded or self.tls.auth_clients is not AuthClients.NO)
+
+    @property
+    def module_settings(self) -> dict[str, str]:
+        """The settings of all modules, by name."""
+        return {name: value for module in self.modules for name, value in module.settings}
+
+    def setting(self, name: str, default: str) -> str:
+        """The value of the setting `name` in `cluster.yml`, else `default`."""
+        return dict(self.settings).get(name, default)

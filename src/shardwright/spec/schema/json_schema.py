@@ -1,0 +1,112 @@
+"""`json_schema`: the JSON Schema of `cluster.yml`. Editors use it to complete and check the file while you type.
+
+It is generated from the models that the loader validates with, so both always agree. It does not contain rules between
+fields.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache
+from typing import Any
+
+from shardwright.spec.schema.document import InventorySection, SpecSection
+from shardwright.spec.schema.policies import ALL, NONE
+from shardwright.spec.schema.section import Section
+from shardwright.spec.values.value_limits import Between, Words
+
+DIALECT = "https://json-schema.org/draft/2020-12/schema"
+
+
+def json_schema() -> dict[str, Any]:
+    """The schema as JSON values."""
+    made = SpecSection.model_json_schema()
+    parts = made["$defs"]
+    parts[InventorySection.__name__] = InventorySection.model_json_schema()
+    for model in _sections(Section):
+        part = made if model is SpecSection else parts.get(model.__name__)
+        for name, info in model.model_fields.items() if part else ():
+            part["properties"][info.alias or name] |= _limits(info.metadata)
+    for part in (made, *parts.values()):
+        part.pop("title", None)
+        for field in part["properties"].values():
+            field.pop("title", None)
+            if isinstance(field.get("default"), dict | list) or field.get("default") == "":
+                del field["default"]  # each field of an omitted section has its own default
+    _short_forms(made, parts)
+    about = {"$schema": DIALECT, "title": "cluster.yml of shardwright", "description": "What a cluster should be."}
+    return {**made, **about}
+
+
+@cache
+def section_fields() -> frozenset[str]:
+    """The fields directly below each section, such as ``security.password``."""
+    schema, found = json_schema(), set()
+    for name, section in schema["properties"].items():
+        references = (form["$ref"] for form in section.get("anyOf", [section]) if "$ref" in form)
+        parts = (schema["$defs"][reference.rpartition("/")[2]] for reference in references)
+        found |= {f"{name}.{field}" for part in parts for field in part["properties"]}
+    return frozenset(found)
+
+
+def _sections(kind: type[Section]) -> Iterator[type[Section]]:
+    for model in kind.__subclasses__():
+        yield model
+        yield from _sections(model)
+
+
+def _limits(metadata: list[Any]) -> dict[str, Any]:
+    """The limits of a field's validators that JSON Schema can express."""
+    found: dict[str, Any] = {}
+    for rule in (getattr(item, "func", None) for item in metadata):
+        if isinstance(rule, Words):
+            found["enum"] = list(rule.allowed)
+        elif isinstance(rule, Between):
+            found |= {"minimum": rule.low, "maximum": rule.high}
+    return found
+
+
+def _short_forms(made: dict[str, Any], parts: dict[str, Any]) -> None:
+    """Adds the short forms that the file may use and the models do not have."""
+    engine = made["properties"]["engine"]
+    products = parts["EngineSection"]["properties"]["product"]["enum"]
+    made["properties"]["engine"] = {
+        "description": engine.get("description", ""),
+        "anyOf": [{"enum": products}, {"$ref": "#/$defs/EngineSection"}],
+    }
+    parts["EngineSection"]["properties"]["repository"]["anyOf"].insert(0, {"enum": ["redis", "valkey"]})
+    parts["RepositorySection"]["properties"]["fingerprint"]["type"] = ["string", "array"]
+    hosts = made["properties"]["hosts"]
+    made["properties"]["hosts"] = {
+        "description": hosts.pop("description"),
+        "anyOf": [hosts, {"$ref": "#/$defs/InventorySection"}],
+    }
+    for name in ("tls", "exporter", "haproxy"):
+        field = made["properties"][name]
+        made["properties"][name] = {
+            "description": field["description"],
+            "anyOf": [{"type": "boolean"}, *field["anyOf"]],
+        }
+    pods = parts["KubernetesSection"]["properties"]
+    for name, short in (("securityContext", {"enum": [NONE, False]}), ("networkPolicy", {"type": "boolean"})):
+        section = {"$ref": f"#/$defs/{name[0].upper()}{name[1:]}Section"}
+        pods[name] = {"description": pods[name]["description"], "anyOf": [short, section]}
+    for name in ("clients", "metrics"):
+        peers = parts["NetworkPolicySection"]["properties"][name]
+        peers["anyOf"][-1] = {"const": ALL}
+        del peers["default"]
+    parts["TlsSection"]["properties"]["auth_clients"]["enum"] += [True, False]
+    made["properties"]["settings"]["additionalProperties"] = {"type": ["string", "number"]}
+    made["properties"]["modules"]["items"] = {"anyOf": [{"type": "string"}, {"$ref": "#/$defs/ModuleSection"}]}
+    module = parts["ModuleSection"]["properties"]
+    module["arguments"]["items"] = module["settings"]["additionalProperties"] = {"type": ["string", "number"]}
+    classes = {"type": ["string", "array"], "items": {"type": "string"}, "description": "limits by class of clients"}
+    made["properties"]["settings"]["properties"] = {"client-output-buffer-limit": classes}
+    parts["PasswordSection"]["properties"]["command"]["minItems"] = 1
+    parts["PersistenceSection"]["properties"]["save"]["items"] = {
+        "type": "string",
+        "pattern": "^[1-9][0-9]* [1-9][0-9]*$",
+    }
+    made["required"] = [name for name in made["required"] if name != "hosts"]
+    made["anyOf"] = [{"required": ["hosts"]}, {"required": ["kubernetes"]}]
+    parts["PasswordSection"] |= {"minProperties": 1, "maxProperties": 1}

@@ -1,0 +1,1 @@
+"""Reads and checks single values, such as names, ports and quantities."""

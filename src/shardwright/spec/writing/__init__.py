@@ -1,0 +1,1 @@
+"""Writes a commented `cluster.yml`, for `init` and `adopt`."""
