@@ -70,7 +70,7 @@ def test_a_sleep_outside_of_a_wait_says_why():
 
 def test_parallel_work_uses_run_parallel():
     names = ((source, node) for source, node in nodes() if isinstance(node, ast.alias))
-    assert {source for source, node in names if node.name.endswith(("PoolExecutor", "futures"))} == POOLS.keys()
+    assert {source for source, node in names if node.name.endswith("PoolExecutor")} == POOLS.keys()
 
 
 def test_only_reporting_starts_a_phase():

@@ -13,9 +13,12 @@ from shardwright.spec.schema.json_schema import section_fields
 
 REACHED = re.compile(
     r"(platforms/kubernetes|modes|server|spec|engines|model)/|app/(kubernetes|reconcile)/"
-    r"|app/(deploy|recovery|proof|missing_keys|restore_hints|session|unfinished_restore)\.py|adapters/cert"
+    r"|app/(deploy/stages|health/proof|session)\.py|adapters/cert"
+    r"|app/data_safety/(recovery|missing_keys|restore_hints|unfinished_restore)\.py"
 )
-NOT_REACHED = re.compile(r"drill|adopt|discover|scaffold|removal|inventory|stale_plan|option_words|masking|endpoints")
+NOT_REACHED = re.compile(
+    r"drill|adopt|discover|scaffold|removal|inventory|stale_plan|option_words|masking|endpoints|engine_image"
+)
 """Modules in those folders that only other verbs use, or that have patterns instead of texts."""
 POD = "kubectl exec -n redis deployment/cache-reconciler --"
 ON_YOUR_MACHINE = {"adopt", "bundle", "image", "init", "schema"}
