@@ -28,7 +28,7 @@ def switch(sites, zone):
 
 
 def assert_wins(sites, far_site):
-    result = split(sites, far_site)
+    result = split(sites, far_site, previews=far_site == "boots-early")  # a preview waits for the hosts, too
     print(result, *re.findall(r"when the missing hosts return.*", result.promotion))
     assert not result.problems, str(result)
     assert f"still missing: {', '.join(host.name for host in sites.far_hosts)}\n" in result.promotion

@@ -269,6 +269,9 @@ class BadDay:
             self._replicate()
             self._effect()
 
+    def preview_split(self, _context, _heirs):
+        return None, None
+
     def raise_epochs(self, _context, _heirs) -> str:
         return ""  # silent members are off here, so they elect nobody
 

@@ -11,6 +11,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
+from shardwright.model.plan import Phase
+
 if TYPE_CHECKING:
     from shardwright.model.drill import DrillKind, DrillTarget
     from shardwright.model.placement import Placement
@@ -222,6 +224,9 @@ class Mode(Protocol):
         Raises:
             ApplyError: ``step-refused``, ``wait-timed-out``.
         """
+
+    def preview_split(self, context: RunContext, heirs: Collection[Seat]) -> tuple[Phase | None, Phase | None]:
+        """The phases of `raise_epochs` and of `await_service`; None where there is nothing to do. Changes nothing."""
 
     def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
         """Make sure that the primaries that answer, and the `heirs` once they are promoted, win against silent members.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import time
 from dataclasses import dataclass
@@ -30,7 +31,7 @@ class Result:
         return f"{self.served} writes of the near site, {self.aside} of the far site aside: {verdict}"
 
 
-def split(sites, far_site, seed=1):
+def split(sites, far_site, seed=1, *, previews=False):
     """Each acknowledged write of the near site must stay. Each one of the far site must be in reported files."""
     near_writes, far_writes, problems = [], [], []
     sites.all.write_files(sites.all.shards(), "snapshots")  # loads the functions
@@ -43,9 +44,12 @@ def split(sites, far_site, seed=1):
         sites.lab.stop(*sites.far_hosts)
     time.sleep(2 * TIMEOUT)
     sites.primary_zone = sites.primary_zone and NEAR
-    _, promotion = sites.command("deploy", "--allow", "discards-writes")
+    preview = sites.command("plan", "--allow", "discards-writes")[1] if previews else ""
+    _, promotion = sites.command("deploy", "--allow", "discards-writes", "--reports", "promotion")
     if "clients are served" not in promotion:
         return Result(promotion, 0, 0, [Problem("not-promoted", promotion)])
+    if previews:
+        problems += _compare_steps(preview, sites.directory / "promotion")
     sites.near.primaries()  # raises if that was not true
     if far_site == "boots-early":
         sites.lab.power_on(*sites.far_hosts)
@@ -68,6 +72,15 @@ def split(sites, far_site, seed=1):
     tokens = {write.token for write in far_writes if write.token and write.outcome is Outcome.CONFIRMED}
     problems += [Problem("not-aside", token) for token in tokens - _tokens_aside(sites, report)]
     return Result(promotion, _confirmed(near_writes), len(tokens), problems)
+
+
+def _compare_steps(preview, reports):
+    planned = set(re.findall(r"^  ((?:raise|make|set) .*)", preview, re.MULTILINE))
+    done = set(json.loads(max(reports.rglob("*.json")).read_text())["run"]["steps"])
+    # Once a cluster has a majority again, it may elect the other replicas by itself.
+    if done and done <= planned and all(step.startswith("make ") for step in planned - done):
+        return []
+    return [Problem("preview-differs", f"planned {planned}, done {done}")]
 
 
 def _confirmed(writes):

@@ -232,8 +232,7 @@ def rescue(session: Session, obstacle: ShardwrightError, before_change: Callable
         _bring_up(session, obstacle, recoveries)
     if keeps_primary:
         split.note_return(obstacle, split.raise_epochs(session, ()))
-    # After `SHARD_DOWN`, the run goes on to its proof.
-    if surveyed and _may_discard(session) and not _in_pods(session) and obstacle.code not in SHARD_DOWN:
+    if surveyed and _tells_service(session, obstacle):
         split.tell_service(session, obstacle, is_chosen=bool(recoveries or keeps_primary))
     return bool(recoveries)
 
@@ -280,6 +279,11 @@ def _noting_failure(obstacle: ShardwrightError) -> Iterator[None]:
         obstacle.context["a start has failed"] = f"{error.message} [{error.code}]"
 
 
+def _tells_service(session: Session, obstacle: ShardwrightError) -> bool:
+    """After `SHARD_DOWN`, the run goes on to its proof instead."""
+    return _may_discard(session) and not _in_pods(session) and obstacle.code not in SHARD_DOWN
+
+
 def _has_stopped_leader(recovery: Recovery) -> bool:
     return recovery.leader is not None and not recovery.leader.running
 
@@ -294,13 +298,19 @@ def preview_recovery(
     promoted = expected_promotions(session, recoveries)
     surveyed = _survey_after(session, obstacle) if obstacle is not None and rescues else ()
     keeps_primary = obstacle is not None and split.keeps_cut_off_primary(session, obstacle, surveyed)
+    is_chosen = keeps_primary
     if obstacle is not None and (rescued := _rescued(session, obstacle, surveyed)):
+        is_chosen = True
         promoted = list(rescued)
         recoveries = recoveries or [recovery for recovery in rescued if _has_stopped_leader(recovery)]
         obstacle = None if obstacle.code in SHARD_DOWN else obstacle
-    contested = surveyed if keeps_primary else [recovery for recovery in promoted if recovery.successor]
-    epochs = split.epoch_phases(surveyed or recoveries) if any(one.may_be_split for one in contested) else ()
-    plan = Plan((*aside_phases(session, recoveries), *epochs, *promotion_phases(promoted)), _hazards(promoted))
+    promotions = split.with_split_phases(
+        session,
+        [*promotion_phases(promoted)],
+        raises_epochs=keeps_primary or any(one.may_be_split for one in promoted if one.successor),
+        tells=is_chosen and obstacle is not None and _tells_service(session, obstacle),
+    )
+    plan = Plan((*aside_phases(session, recoveries), *promotions), _hazards(promoted))
     lost = [_loss(recovery) for recovery in recoveries if recovery.lost and recovery.shard.orphaned]
     if obstacle is None and lost and session.request.from_backup is None:
         obstacle = missing_consent(lost, session.request.allow, "the plan")

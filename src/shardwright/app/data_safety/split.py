@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 from shardwright.app.session import Session
 from shardwright.errors import ShardwrightError
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
-from shardwright.model.plan import Phase, RaiseEpoch
+from shardwright.model.plan import Phase
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.survey import stopped_servers
-from shardwright.modes.replication.recovery import RAISE_EPOCHS, Recovery
+from shardwright.modes.replication.recovery import Recovery
 
 
 def keeps_cut_off_primary(session: Session, obstacle: ShardwrightError, surveyed: Sequence[Recovery]) -> bool:
@@ -62,7 +62,18 @@ def raise_epochs(session: Session, heirs: Collection[Seat]) -> str:
         return session.environment.mode.raise_epochs(context, heirs)
 
 
-def epoch_phases(recoveries: Sequence[Recovery]) -> Iterator[Phase]:
-    """For a preview. With Sentinels, the run raises the leader's epoch on them."""
-    leaders = [recovery.leader for recovery in recoveries if recovery.leader and not recovery.leader.unknown]
-    yield Phase(RAISE_EPOCHS, tuple(RaiseEpoch(leader.seat) for leader in leaders if leader.seat))
+def with_split_phases(
+    session: Session, promotions: Sequence[Phase], *, raises_epochs: bool, tells: bool
+) -> list[Phase]:
+    """For a preview: the promotions between the phases of `raise_epochs` and `tell_service`, if the run calls these."""
+    phases = [*promotions]
+    if not raises_epochs and not tells:
+        return phases
+    heirs = [step.node for phase in promotions for step in phase.steps]
+    with session.context() as context:
+        epochs, service = session.environment.mode.preview_split(context, heirs)
+    if raises_epochs and epochs is not None:
+        phases.insert(0, epochs)
+    if tells and service is not None:
+        phases.append(service)
+    return phases

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from shardwright.model.plan import Hazard
+from shardwright.model.plan import Hazard, Phase
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -144,6 +144,12 @@ class ClusterMode:
         from shardwright.modes.cluster.control.outages.promotion import promote
 
         promote(self.topology, context, seat, deposes=deposes)
+
+    def preview_split(self, context: RunContext, heirs: Collection[Seat]) -> tuple[Phase | None, Phase | None]:
+        """See `Mode.preview_split`."""
+        from shardwright.modes.cluster.control.outages.split import preview_epochs
+
+        return preview_epochs(self.topology, context, heirs), None
 
     def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
         """See `Mode.raise_epochs`."""

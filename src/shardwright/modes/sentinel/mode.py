@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlacedServer, Placement
-from shardwright.model.plan import Hazard
+from shardwright.model.plan import Hazard, Phase
 from shardwright.model.process import Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
@@ -145,6 +145,12 @@ class SentinelMode:
 
         promote(self.topology, context, seat, deposes=deposes)
 
+    def preview_split(self, context: RunContext, heirs: Collection[Seat]) -> tuple[Phase | None, Phase | None]:
+        """See `Mode.preview_split`."""
+        from shardwright.modes.sentinel.control.split import preview_split
+
+        return preview_split(self.topology, context, heirs, may_write_alone=self._has_default_min_replicas)
+
     def raise_epochs(self, context: RunContext, heirs: Collection[Seat]) -> str:
         """See `Mode.raise_epochs`."""
         from shardwright.modes.sentinel.control.split import raise_epochs
@@ -155,8 +161,11 @@ class SentinelMode:
         """See `Mode.await_service`."""
         from shardwright.modes.sentinel.control.split import await_service
 
-        is_default = dict(self.spec.settings).keys().isdisjoint(("min-replicas-to-write", "min-slaves-to-write"))
-        return await_service(self.topology, context, may_write_alone=is_chosen and is_default)
+        return await_service(self.topology, context, may_write_alone=is_chosen and self._has_default_min_replicas)
+
+    @property
+    def _has_default_min_replicas(self) -> bool:
+        return dict(self.spec.settings).keys().isdisjoint(("min-replicas-to-write", "min-slaves-to-write"))
 
     def settled_shards(self, transport: Transport) -> tuple[ShardState, ...]:
         """See `Mode.settled_shards`."""

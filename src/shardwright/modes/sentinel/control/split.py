@@ -16,11 +16,37 @@ from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.commands import config_set
+from shardwright.server.limits import replicas_to_write
 from shardwright.waiting import Wait
 
 LEAD = 1_000_000
 """The epochs to gain. The other side gains one with each election."""
 MIN_REPLICAS = "min-replicas-to-write"
+
+
+def preview_split(
+    topology: Topology, context: RunContext, heirs: Collection[Seat], *, may_write_alone: bool
+) -> tuple[Phase | None, Phase | None]:
+    """See `Mode.preview_split`."""
+    state = observe(topology, context.transport)
+    return _epoch_phase(state, heirs), _alone_phase(state) if may_write_alone else None
+
+
+def _epoch_phase(state: State, heirs: Collection[Seat]) -> Phase | None:
+    is_cut_off = state.primary is not None and all(watch.no_quorum for watch in state.watches.values())
+    if state.watches and (heirs or is_cut_off):
+        return Phase(RAISE_EPOCHS, tuple(map(RaiseEpoch, state.watches)))
+    return None
+
+
+def _alone_phase(state: State) -> Phase | None:
+    """Our default would keep the only server of a site from taking writes. The next whole deploy restores it."""
+    if len(state.servers) != 1:
+        return None
+    ((seat, view),) = state.servers.items()
+    if not replicas_to_write(view.settings):
+        return None
+    return Phase("write without a replica", (Configure(seat, MIN_REPLICAS, "0"),), Until.CONFIGURED)
 
 
 def raise_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat]) -> str:
@@ -29,10 +55,10 @@ def raise_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat
     watches = state.watches
     if not watches:
         return "their Sentinels make this side follow the old primary, as none runs here; stop them first"
-    if not heirs and (state.primary is None or not all(watch.no_quorum for watch in watches.values())):
+    if (phase := _epoch_phase(state, heirs)) is None:
         return ""
     epoch = LEAD + max(watch.epoch for watch in watches.values())
-    with context.frame.running(Phase(RAISE_EPOCHS, tuple(map(RaiseEpoch, watches)))):
+    with context.frame.running(phase):
         greetings = Greetings(watches, topology.primary_name, context.transport)
         # A primary that is to be replaced must not get the new epoch.
         if refusal := greetings.send(epoch, state.named[0], 0 if heirs else epoch):
@@ -48,11 +74,9 @@ def await_service(topology: Topology, context: RunContext, *, may_write_alone: b
         return "no primary answers"
     blocks_proxies = topology.proxied and 2 * len(state.watches) <= len(topology.sentinels)
     topology = topology.without(state.silences)
-    # Our default would keep the only server of a site from taking writes. The next whole deploy restores it.
-    if may_write_alone and len(state.servers) == 1 and not state.servers[primaries[0]].writable:
-        step = Configure(primaries[0], MIN_REPLICAS, "0")
-        with context.frame.running(Phase("write without a replica", (step,), Until.CONFIGURED)):
-            context.transport.ask({step.node: (config_set(*step.pair),)}, timeout=TIMEOUT)
+    if may_write_alone and not state.servers[primaries[0]].writable and (phase := _alone_phase(state)) is not None:
+        with context.frame.running(phase):
+            context.transport.ask({primaries[0]: (config_set(MIN_REPLICAS, "0"),)}, timeout=TIMEOUT)
     wait = Wait(context.clock, SERVICE_LIMIT, pause=0.2)
     if lack := wait.still_missing(lambda: _unserved(observe(topology, context.transport))):
         return lack

@@ -36,15 +36,24 @@ NEWS_LIMIT = 10.0
 _PING_INTERVAL = "cluster-ping-interval"
 
 
-def raise_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat]) -> str:
-    """See `Mode.raise_epochs`. A replica that is promoted takes an epoch above all that it knows."""
-    state = read_state(topology, context.transport)
+def preview_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat]) -> Phase:
+    """The phase of `raise_epochs`. Heirs that are stopped count, because the run starts them first."""
+    leaders = dict.fromkeys((*_leaders(read_state(topology, context.transport), heirs), *heirs))
+    return Phase(RAISE_EPOCHS, tuple(map(RaiseEpoch, leaders)), limit=LIMIT)
+
+
+def _leaders(state: ClusterState, heirs: Collection[Seat]) -> list[Seat]:
     leaders = [seat for seat, node in state.nodes.items() if seat in heirs or _owns_its_slots(node, state)]
-    if not leaders:
-        return ""
     if len(leaders) == 1:  # it needs a partner
         leaders += [seat for seat, node in state.nodes.items() if seat not in leaders and not node.slots][:1]
-    steps = tuple(map(RaiseEpoch, leaders))
+    return leaders
+
+
+def raise_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat]) -> str:
+    """See `Mode.raise_epochs`. A replica that is promoted takes an epoch above all that it knows."""
+    steps = tuple(map(RaiseEpoch, _leaders(read_state(topology, context.transport), heirs)))
+    if not steps:
+        return ""
     wanted = LEAD + LEAD_PER_SHARD * len(topology.shards)
     with context.frame.running(Phase(RAISE_EPOCHS, steps, limit=LIMIT)) as progress:
         lead, refusal = _take_turns(steps, wanted, context)
