@@ -220,9 +220,16 @@ def test_a_part_that_hangs_is_cut_off_and_named(tmp_path: Path, path: str) -> No
 
 
 def test_a_part_that_is_slow_goes_on_until_it_is_done(tmp_path: Path, path: str) -> None:
-    """It takes longer than a part may stand still, but starts one process after the other."""
+    """It takes longer than a part may stand still, but starts one process after the other.
+
+    As on a busy host, each of these has ended before the script reads the processes that it has listed.
+    """
+    late_awk = tmp_path / "awk"
+    late_awk.write_text(f'#!/bin/sh\ncase $2 in top=*) sleep 0.6 ;; esac\nexec {shutil.which("awk", path=path)} "$@"\n')
+    late_awk.chmod(0o755)
+    path = f"{tmp_path}:{path}"
     server = tmp_path / "server"
-    server.write_text("#!/bin/sh\nfor n in 1 2 3 4 5; do /bin/sleep 1; done\necho Valkey server v=9.1.2\n")
+    server.write_text("#!/bin/sh\nfor n in $(seq 14); do /bin/sleep 0.5; done\necho Valkey server v=9.1.2\n")
     server.chmod(0o755)
     text = hurried(host_questions.look_script([blueprint(tmp_path, 23090)]))
     done = subprocess.run(["sh", "-c", text], env={"PATH": path}, capture_output=True, text=True, timeout=300)

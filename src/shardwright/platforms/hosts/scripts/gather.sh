@@ -593,9 +593,10 @@ part_disks() {
 }
 
 activity() { # <pid>: the ID, state and page faults of that process and of all below it
+  # A child may end between the listing and the reading. Then only its parent's count for ended children shows its work.
   awk -v top="$1" 'BEGIN {
     for (n = 1; n < ARGC; n++) {
-      if ((getline < ARGV[n]) > 0) { pid = pids[n] = $1; sub(/.*\) /, ""); parent[pid] = $2; row[pid] = $1 " " $8 }
+      if ((getline < ARGV[n]) > 0) { pid = pids[n] = $1; sub(/.*\) /, ""); parent[pid] = $2; row[pid] = $1 " " $8 " " $9 }
       close(ARGV[n])
     }
     for (n = 1; n < ARGC; n++) {
