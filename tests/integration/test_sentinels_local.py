@@ -13,7 +13,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -210,6 +210,28 @@ def stop_under_a_writer(made: Deployment, ca: Path | None = None) -> None:
     made.script("service", "start", old)
     wait_for(lambda: made.at(old).info("replication").get("master_link_status") == "up", limit=LIMIT)
     assert made.at(old).role()[:3] == ["slave", "127.0.0.1", new]
+
+
+@pytest.mark.long
+def test_no_sentinel_has_a_stale_role_when_a_stopping_primary_hands_over(tmp_path):
+    """Such a Sentinel takes the promoted replica for one that was a primary all along, and demotes it."""
+    with block(3) as ports, ExitStack() as stack:
+        made = Deployment(tmp_path, ports)
+        stack.callback(made.end)
+        made.write(made.spec(down_after=60))
+        assert is_proved(made.run())
+        primary, replica, sentinel = ports[0], made.at(ports[1]), made.at(ports[0] + 20_000)
+        sentinel.execute_command("SENTINEL DEBUG INFO-PERIOD 100")
+        replica.replicaof("NO", "ONE")
+        wait_for(lambda: any(row["role-reported"] == "master" for row in sentinel.sentinel_slaves("cache")))
+        sentinel.execute_command("SENTINEL DEBUG INFO-PERIOD 600000")
+        replica.replicaof("127.0.0.1", primary)
+        wait_for(lambda: made.at(primary).info().get("slave1", {}).get("state") == "online")
+        events = stack.enter_context(sentinel.pubsub(ignore_subscribe_messages=True))
+        events.subscribe("+role-change", "+switch-master")
+
+        assert "has taken over before this server stops" in made.script("service", "stop", primary)
+        assert next(events.listen())["data"].endswith("new reported role is slave")
 
 
 def test_a_primary_hands_over_before_it_stops_and_returns_as_a_replica(deployed: Deployment) -> None:

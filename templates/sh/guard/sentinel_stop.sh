@@ -13,6 +13,7 @@ hand_over() { # PORT: never fails; it logs problems, and the stop continues
     replicas=$(online_replicas)
     choose_sentinel || return 0
     prefer_zone
+    refresh_roles
     time_failover
     if fail_over; then
         within 10 all_told || tell "not all Sentinels know the new primary after 10 s: stopping anyway;$naming"
@@ -49,6 +50,15 @@ choose_sentinel() {
     tell "most Sentinels do not name this server as the primary: stopping without a handover;$naming"
     return 1
 }
+
+# Sentinels read the roles every 10 s. So after a failover, one may still list the former primary as a primary. If its next look
+# came right after that server's promotion, it would demote it. `time_failover` does the same for the chosen Sentinel.
+refresh_roles() (
+    others=${leads%"$sentinel"}
+    for sentinel in $others; do to_sentinel 'SENTINEL DEBUG INFO-PERIOD 200'; done
+    nap 0.3
+    for sentinel in $others; do to_sentinel 'SENTINEL DEBUG INFO-PERIOD 10000'; done
+)
 
 # Writes continue only when the Sentinel has seen the promotion, and during a failover it looks once a second. So make it look now
 # (then every 10 s again, as always), and start the failover so that it ends just before the next look.
