@@ -28,8 +28,8 @@ WITHOUT_FLUSH = struct.pack("I", 2)
 
 def require_file_system(kind: str) -> None:
     """Install its tools. Raises `Unavailable` if this machine can't mount such a disk."""
-    if os.geteuid() != 0:
-        raise Unavailable("a power cut needs root, to mount a disk")
+    if run("env", "unshare", "--mount", "true", check=False).returncode:
+        raise Unavailable("a power cut needs a root that may mount a disk (CAP_SYS_ADMIN)")
     require_loop_device()
     if not _kernel_has(kind) and not missing_tools(["modprobe"]):
         run("modprobe", kind, check=False)
