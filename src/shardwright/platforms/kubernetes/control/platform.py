@@ -521,8 +521,9 @@ class KubernetesPlatform:
             refuse_half_restored(self.api, self.spec)
             self._check_volumes(claims, refusals)
             files = (self.api.get("ConfigMap", self.spec.name) or {}).get("data") or {}
-            self._check_configuration(files, pods.values(), refusals)
-            self._remember_lines(files.get("server.conf", ""))
+            wanted = public_configuration(self.spec, self.processes)
+            self._check_configuration(files, wanted, pods.values(), refusals)
+            self._remember_lines(files.get("server.conf", ""), wanted)
             return self._plan_rollout(pods, claims, refusals)
         return None
 
@@ -536,10 +537,10 @@ class KubernetesPlatform:
             self._volumes += check_class(self.api, self.spec, self.allowed, claims)
 
     def _check_configuration(
-        self, files: Mapping[str, str], pods: Collection[PodState], refusals: list[ShardwrightError]
+        self, files: Mapping[str, str], wanted: str, pods: Collection[PodState], refusals: list[ShardwrightError]
     ) -> None:
-        """Judge the change from the `files` that the ConfigMap has now."""
-        before, wanted = files.get("server.conf", ""), public_configuration(self.spec, self.processes)
+        """Judge the change from the `files` that the ConfigMap has now to the `wanted` configuration."""
+        before = files.get("server.conf", "")
         # Turning TLS on or off always changes the ports. That is one reason, not two.
         with collected(refusals):
             refuse_other_encryption(before, wanted)
@@ -720,14 +721,14 @@ class KubernetesPlatform:
         made = self._manifests(wanted_members(self.spec))
         return (*changed_claims(self.spec, read_claims(self.api, self.spec)), *made)
 
-    def _remember_lines(self, before: str) -> None:
+    def _remember_lines(self, before: str, wanted: str) -> None:
         """Remember the current configuration before it is overwritten.
 
         Settings that the new one no longer has must return to their defaults. `appendonly` keeps its value until the
         servers are switched live.
         """
         self._named = start_lines(before)
-        wished = appendonly_of(public_configuration(self.spec, self.processes))
+        wished = appendonly_of(wanted)
         self._appendonly = "" if appendonly_of(before) == wished else appendonly_of(before)
 
     def _write(self, wanted: Iterable[Manifest]) -> None:
