@@ -7,7 +7,7 @@ import json
 import os
 import re
 import signal
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
 import redis
@@ -52,6 +52,16 @@ def broken(pods, name):
     pods.kubectl("delete", "pod", name, "--ignore-not-found")
 
 
+@contextmanager
+def rejected_object(pods):
+    """Somebody else owns a field, so each deploy is refused."""
+    patch = ("patch", "pdb", "cache", "--type=merge", "--patch")
+    pods.kubectl(*patch, '{"spec":{"maxUnavailable":3}}')
+    yield
+    assert pods.kubectl("get", "pdb", "cache", "--output=jsonpath={.spec.maxUnavailable}") == "3"
+    pods.kubectl(*patch, '{"spec":{"maxUnavailable":1}}')
+
+
 def volumes(pods):
     return pods.kubectl("get", "pvc", "--output=jsonpath={.items[*].spec.volumeName}").split()
 
@@ -94,7 +104,8 @@ class TestCluster:
         until_whole(reconciler, 6)
         assert (cluster.has_all_keys(), volumes(pods)) == (True, before)
 
-    def test_a_shard_that_lost_a_volume_is_repaired_beside_a_broken_pod(self, sharded):
+    @pytest.mark.parametrize("obstacle", [nullcontext, rejected_object])
+    def test_a_shard_that_lost_a_volume_is_repaired_beside_a_broken_pod(self, sharded, obstacle):
         reconciler, cluster = sharded
         pods, shard = cluster.pods, cluster.members(2)
         keys, old = server(pods, shard[0]).dbsize(), members(pods)[shard[0]]["run_id"]
@@ -103,7 +114,7 @@ class TestCluster:
             now = keys_by_pod(pods)
             return [now.get(name) for name in shard] == [keys] * 2 and members(pods)[shard[0]].get("run_id") != old
 
-        with broken(pods, cluster.members(1)[1]):
+        with obstacle(pods), broken(pods, cluster.members(1)[1]):
             pods.lose_at_once(shard[0])
             reconciler.until(lambda: is_repaired() and {*shard} <= pods.endpoints(), "a repaired shard", limit=300)
         until_whole(reconciler, 6)

@@ -20,7 +20,9 @@ _IN_PLACE = frozenset(
         "pod-memory-low",
         "primary-renamed",
         "storage-class-missing",
+        "takes-over-fields",
         "user-changed",
+        "volume-not-resized",
     }
 )
 """After these edits, the servers still answer where `cluster.yml` expects them."""
