@@ -9,6 +9,7 @@ import signal
 import pytest
 from hypothesis import HealthCheck, settings
 from tests.kit import durations
+from tests.kit.lab.fence import mark_clients
 from tests.kit.scheduling import ByGroup, longest_first, parse_part, share_of, shuffled
 from xdist.remote import Producer
 from xdist.scheduler.protocol import Scheduling
@@ -22,6 +23,12 @@ def outside_ci():
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("CI", raising=False)
         yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def marked_processes():
+    """Lets each worker tell its own daemons from those of other workers and checkouts."""
+    mark_clients()
 
 
 @pytest.fixture(autouse=True)

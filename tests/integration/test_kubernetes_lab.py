@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import shlex
 import signal
 import subprocess
@@ -77,8 +78,8 @@ def test_the_bundled_engine_reaches_nodes_by_ssh_and_runs_without_a_registry(
 def test_a_lab_killed_half_made_is_removed_without_a_trace() -> None:
     if reason := KubernetesLab.available():
         pytest.skip(reason)
-    words = [sys.executable, "-m", "tests.kit.kubernetes", "--lab", "killed"]
-    lab = KubernetesLab("killed")
+    lab = KubernetesLab(f"killed-{os.getpid()}")
+    words = [sys.executable, "-m", "tests.kit.kubernetes", "--lab", lab.name]
     making = subprocess.Popen([*words, "up", "1"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     log = lab.home / "n1/kubelet.log"
     end = time.monotonic() + 60

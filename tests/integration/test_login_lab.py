@@ -223,6 +223,15 @@ def test_a_system_without_the_socket_options_of_linux_connects(site, monkeypatch
     assert read(site.host("prod-3"), "echo ok") == "ok"
 
 
+def test_a_password_in_a_command_line_on_a_host_would_be_seen(site):
+    host = site.hosts[0]
+    host.exec("systemd-run --unit=leak sh -c 'sleep 300; true' leaked-word")
+    with watched_arguments("leaked-word") as seen:
+        wait_for(lambda: bool(seen), 60, "the process on the host")
+    host.exec("systemctl stop leak")
+    assert "sleep 300" in seen[0]
+
+
 @pytest.mark.parametrize("user", ["ann", "deploy"], ids=["password", "NOPASSWD"])
 def test_sudo_gets_its_password_and_scripts_get_only_their_input(site, user):
     host = site.host("direct", user=user, sudo=True, sudo_password=Secret(SUDO_PASSWORD))

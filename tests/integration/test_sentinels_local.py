@@ -141,7 +141,7 @@ def test_the_pages_client_works_with_the_password_that_it_tells_how_to_give(depl
     for shown, port in zip((27100, 27101, 27102), deployed.ports, strict=True):
         example = example.replace(str(shown), str(port + 20_000))
     example = example.replace(")])", ')], password=WORD, sentinel_kwargs={"password": WORD})')
-    script = f"WORD = {CANARY!r}\n{example}"  # by stdin: other tests look for this password in command lines
+    script = f"WORD = {CANARY!r}\n{example}"  # by stdin: tests look for this password in command lines
     done = subprocess.run([sys.executable, "-"], input=script, capture_output=True, text=True, timeout=30, check=False)
     assert (done.stdout, done.stderr) == ("b'hello'\n", "")
 

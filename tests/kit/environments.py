@@ -13,6 +13,7 @@ from pathlib import Path
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+from tests.kit.processes import is_ours
 from tests.kit.repeating import repeating
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -145,9 +146,9 @@ def logs_in(address: str, port: int, password: str | None, user: str | None = No
 
 @contextmanager
 def watched_arguments(needle: str) -> Iterator[list[str]]:
-    """Collect all command lines on this machine that contain `needle` during this context.
+    """Collect the command lines that contain `needle` during this context.
 
-    Includes those of the lab hosts.
+    It sees what this process has started, with its lab hosts. Tests in other processes may use the same passwords.
     """
     seen: list[str] = []
     wanted = needle.encode()
@@ -162,10 +163,10 @@ def watched_arguments(needle: str) -> Iterator[list[str]]:
                 continue
             try:
                 line = Path("/proc", pid, "cmdline").read_bytes()
+                if wanted in line and is_ours(pid):
+                    seen.append(line.replace(b"\0", b" ").decode(errors="replace")[:200])
             except OSError:
                 continue
-            if wanted in line:
-                seen.append(line.replace(b"\0", b" ").decode(errors="replace")[:200])
 
     with repeating(watch, pause=0.01, limit=5):
         yield seen

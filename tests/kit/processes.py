@@ -7,6 +7,21 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
+from tests.kit.lab.fence import has_mark, mark_clients
+
+
+def is_ours(pid: str) -> bool:
+    """Whether this process has started it, also as a daemon or on a lab host. Raises `OSError` if it has ended."""
+    mark = mark_clients()
+    # A daemon keeps only the mark. On a lab host, systemd resets the mark, but its parent has it.
+    while pid != "0":
+        process = Path("/proc", pid)
+        if pid == str(os.getpid()) or has_mark(process, mark):
+            return True
+        after_name = (process / "stat").read_bytes().rpartition(b")")[2]
+        pid = after_name.split()[1].decode()
+    return False
+
 
 def working_in(directory: Path) -> list[int]:
     """The processes whose working directory is `directory`, or below it. It may have been deleted."""

@@ -68,7 +68,7 @@ def writing(
     told = Told()
     ports = ",".join(map(str, [port] if isinstance(port, int) else port))
     command = [sys.executable, "-m", "tests.kit.writer", ports, host, str(ca or ""), name, str(pause)]
-    env = {**os.environ, PASSWORD: password or ""}  # not an argument, because other tests search those for passwords
+    env = {**os.environ, PASSWORD: password or ""}  # not an argument, because tests search those for passwords
     with subprocess.Popen(
         command, cwd=ROOT, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:

@@ -42,6 +42,11 @@ def mark_clients() -> int:
     return mark
 
 
+def has_mark(process: Path, mark: int) -> bool:
+    """Whether the process with this directory in /proc has the mark. Raises `OSError` if it has ended."""
+    return bool(re.search(rf"file locks +{mark} ", (process / "limits").read_text()))
+
+
 def put_up(addresses: str) -> None:
     """Fence a range of addresses. Call it while its clients are still connected."""
     if _keeper().poll() is not None:
@@ -111,6 +116,6 @@ def _has_client(mark: int, connected: set[str]) -> bool:
         with suppress(OSError):  # it has ended
             if os.readlink(process / "ns/net") != network:
                 continue
-            if process.name in connected or re.search(rf"file locks +{mark} ", (process / "limits").read_text()):
+            if process.name in connected or has_mark(process, mark):
                 return True
     return False
