@@ -70,7 +70,7 @@ class Proxy:
                 process.send_signal(signal.SIGCONT)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="class")
 def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proxy]:
     with machine_in(tmp_path_factory.mktemp("proxy"), bundled_binary()) as machine:
         machine.more = MORE
@@ -86,60 +86,58 @@ def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proxy]:
                 kill_working_in(proxy.script.parent)
 
 
-def test_a_pause_of_the_primary_and_most_sentinels_closes_no_client(proxy: Proxy) -> None:
-    with proxy.client() as client:
-        before = client.client_id()
-        with proxy.frozen(proxy.machine.primary(), *proxy.machine.sentinel_ports[1:]):
-            time.sleep(4)
-        assert client.client_id() == before
-    wait_for(lambda: proxy.leads_to() == proxy.machine.primary())
+class TestOneProxy:
+    """The order matters: a later test replaces the primary, and the last one ends the proxy."""
 
+    def test_a_pause_of_the_primary_and_most_sentinels_closes_no_client(self, proxy: Proxy) -> None:
+        with proxy.client() as client:
+            before = client.client_id()
+            with proxy.frozen(proxy.machine.primary(), *proxy.machine.sentinel_ports[1:]):
+                time.sleep(4)
+            assert client.client_id() == before
+        wait_for(lambda: proxy.leads_to() == proxy.machine.primary())
 
-def test_a_client_that_comes_back_at_once_waits_for_the_next_primary(proxy: Proxy) -> None:
-    port = proxy.machine.primary()
-    primary = proxy.machine.at(port)
-    with proxy.client() as client:
-        primary.replicaof("127.0.0.1", min({*proxy.machine.ports} - {port}))
-        with pytest.raises(redis.ConnectionError):
-            wait_for(lambda: not client.ping(), "the proxy closes the client")
-    primary.replicaof("no", "one")
-    assert proxy.leads_to() == port
-
-
-def test_during_reloads_old_clients_stay_and_new_ones_reach_only_the_primary(proxy: Proxy) -> None:
-    reached = []
-    with proxy.client() as client, repeating(lambda: reached.append(proxy.leads_to()), pause=0.01, limit=60):
-        before = client.client_id()
-        for _ in range(3):
-            proxy.reload()
-            reached.append(proxy.leads_to())
-        assert client.client_id() == before
-    assert {*reached} == {proxy.machine.primary()}
-
-
-def test_clients_from_before_a_reload_leave_a_frozen_primary_too(proxy: Proxy) -> None:
-    old = proxy.machine.primary()
-    with proxy.client() as earlier:
-        proxy.reload()
-        with proxy.client() as later, proxy.frozen(old):
-            proxy.machine.at(proxy.machine.sentinel_ports[0]).execute_command("SENTINEL FAILOVER cache")
-            for client in (earlier, later):
-                with pytest.raises(redis.ConnectionError):
-                    client.ping()
-            wait_for(lambda: proxy.leads_to() not in (0, old), "the proxy has found the new primary")
-
-
-@pytest.mark.long
-def test_clients_are_closed_once_most_sentinels_have_been_silent_for_down_after(proxy: Proxy) -> None:
-    with proxy.client() as earlier:
-        proxy.reload()
-        assert proxy.leads_to()
-        with proxy.frozen(*proxy.machine.sentinel_ports[1:]):
+    def test_a_client_that_comes_back_at_once_waits_for_the_next_primary(self, proxy: Proxy) -> None:
+        port = proxy.machine.primary()
+        primary = proxy.machine.at(port)
+        with proxy.client() as client:
+            primary.replicaof("127.0.0.1", min({*proxy.machine.ports} - {port}))
             with pytest.raises(redis.ConnectionError):
-                earlier.blpop("nothing")
-            assert proxy.leads_to() == 0
+                wait_for(lambda: not client.ping(), "the proxy closes the client")
+        primary.replicaof("no", "one")
+        assert proxy.leads_to() == port
 
+    def test_during_reloads_old_clients_stay_and_new_ones_reach_only_the_primary(self, proxy: Proxy) -> None:
+        reached = []
+        with proxy.client() as client, repeating(lambda: reached.append(proxy.leads_to()), pause=0.01, limit=60):
+            before = client.client_id()
+            for _ in range(3):
+                proxy.reload()
+                reached.append(proxy.leads_to())
+            assert client.client_id() == before
+        assert {*reached} == {proxy.machine.primary()}
 
-def test_the_proxy_ends_on_a_signal_to_its_main_process(proxy: Proxy) -> None:
-    os.kill(int(proxy.script.with_name("server.pid").read_text()), signal.SIGTERM)
-    wait_for(lambda: not working_in(proxy.script.parent), "haproxy and its workers have ended")
+    def test_clients_from_before_a_reload_leave_a_frozen_primary_too(self, proxy: Proxy) -> None:
+        old = proxy.machine.primary()
+        with proxy.client() as earlier:
+            proxy.reload()
+            with proxy.client() as later, proxy.frozen(old):
+                proxy.machine.at(proxy.machine.sentinel_ports[0]).execute_command("SENTINEL FAILOVER cache")
+                for client in (earlier, later):
+                    with pytest.raises(redis.ConnectionError):
+                        client.ping()
+                wait_for(lambda: proxy.leads_to() not in (0, old), "the proxy has found the new primary")
+
+    @pytest.mark.long
+    def test_clients_are_closed_once_most_sentinels_have_been_silent_for_down_after(self, proxy: Proxy) -> None:
+        with proxy.client() as earlier:
+            proxy.reload()
+            assert proxy.leads_to()
+            with proxy.frozen(*proxy.machine.sentinel_ports[1:]):
+                with pytest.raises(redis.ConnectionError):
+                    earlier.blpop("nothing")
+                assert proxy.leads_to() == 0
+
+    def test_the_proxy_ends_on_a_signal_to_its_main_process(self, proxy: Proxy) -> None:
+        os.kill(int(proxy.script.with_name("server.pid").read_text()), signal.SIGTERM)
+        wait_for(lambda: not working_in(proxy.script.parent), "haproxy and its workers have ended")
