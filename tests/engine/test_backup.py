@@ -63,6 +63,7 @@ def assert_refused(done: Result, code: str) -> None:
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """A cluster whose keys no test changes, so it stays equal to `folder`."""
     directory = tmp_path_factory.mktemp("source")
     with lab(directory, 6, password=PASSWORD) as made:
         found = Site(made, directory, "source")
@@ -91,11 +92,14 @@ def loaded(folder: Path, directory: Path) -> dict[str, str]:
     return found
 
 
-def test_a_backup_has_every_write_from_before_it_while_clients_go_on(site: Site, tmp_path: Path) -> None:
-    with writing(site.made.ports[0], PASSWORD) as earlier:
-        time.sleep(1)
-    with writing(site.made.ports[0], PASSWORD) as later:  # writes the same keys again, with new values
-        folder = backed_up(site, tmp_path / "sets")
+def test_a_backup_has_every_write_from_before_it_while_clients_go_on(tmp_path: Path) -> None:
+    with lab(tmp_path, 6, password=PASSWORD) as made:
+        site = Site(made, tmp_path, "written")
+        fill_in(site, 1_000, largest=1_000_000)
+        with writing(made.ports[0], PASSWORD) as earlier:
+            time.sleep(1)
+        with writing(made.ports[0], PASSWORD) as later:  # writes the same keys again, with new values
+            folder = backed_up(site, tmp_path / "sets")
     assert later.failed + later.misread == []
     held = loaded(folder, tmp_path / "servers")
     assert earlier.acknowledged
