@@ -325,7 +325,7 @@ def test_after_all_were_killed_everything_comes_up_by_itself(tmp_path: Path) -> 
         assert made.lost() == 0
         assert [made.role(n) for n in range(6)] == ["master"] * 3 + ["slave"] * 3
 
-        # One that syncs each write has nothing to ask for.
+        # One that syncs each write until its crash keeps its role.
         made.settle()
         made.made.keep(aof=True, save=(), fsync="always")
         assert made.control("restart", *range(6)).returncode == 0

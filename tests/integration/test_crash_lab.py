@@ -60,6 +60,8 @@ def test_the_replica_takes_over_with_all_confirmed_writes(shard: list[LabHost], 
     with client(old.address, 6379).client() as primary:
         assert (primary.mset(keys), primary.wait(1, 4000)) == (True, 1)
     process = told(old, "run_id")
+    # No start waits for this consent, so it must not count for the next one.
+    assert "nothing to allow" in old.exec("/opt/shardwright/trial/shardwright-guard allow 6379 2>&1").stdout
     if words == OOM:
         server = connect(old.address, 6379, CANARY)
         kill_for_memory(pid_of(old, server), server, "{b}")

@@ -75,6 +75,24 @@ def test_a_running_replica_takes_over_from_a_snapshot_of_a_stopped_primary(made:
     assert [keys_in(files) for files in sets_of(data_of(made, primary))] == [len(KEYS)]
 
 
+@pytest.mark.parametrize("fsync", ["everysec", "always"])
+def test_a_running_replica_takes_over_from_a_copy_of_a_running_primary(made: Deployment, tmp_path, fsync) -> None:
+    """The consent comes at a time when no start waits for it."""
+    made.write(made.spec(USERS) + f"\npersistence: {{fsync: {fsync}}}\n")
+    assert is_proved(done := made.shardwright("deploy", ".")), done
+    primary = made.primary()
+    made.script("guard", "allow", primary)
+    shutil.copytree(data_of(made, primary), tmp_path / "snapshot")
+    at(primary).mset(LATER)
+    await_keys(made, len(KEYS | LATER))
+
+    made.kill(primary)
+    put_back(tmp_path / "snapshot", data_of(made, primary))
+    assert "has older data than" in made.script("service", "start", primary)
+    await_keys(made, len(KEYS | LATER))
+    assert [keys_in(files) for files in sets_of(data_of(made, primary))] == [len(KEYS)]
+
+
 def test_a_deploy_helps_a_crashed_primary_that_too_few_sentinels_replace(made: Deployment, monkeypatch) -> None:
     primary = made.primary()
     kill_all(made)

@@ -35,7 +35,7 @@ replace_damaged() { # PORT
     [ -n "$damage" ] || return 0
     start=$(ticks)
     until find_donor; do
-        if [ -z "$waits" ] || [ -e "$allowed" ] || [ $(($(ticks) - start)) -ge $((limit * 100)) ]; then
+        if [ -z "$waits" ] || is_allowed || [ $(($(ticks) - start)) -ge $((limit * 100)) ]; then
             keep_damaged "$1"
             return 0
         fi
@@ -48,7 +48,7 @@ replace_damaged() { # PORT
 # Usually, the server then ends and says why. But it would start from an empty base, and a replica would copy what is left.
 keep_damaged() { # PORT
     wait_because "the data files are damaged ($damage), and no other member is known to have current data: nothing is changed"
-    [ "$appendonly" = yes ] && has_empty_base "$data" && [ -n "$waits$outdated" ] && [ ! -e "$allowed" ] && ! is_replica || return 0
+    [ "$appendonly" = yes ] && has_empty_base "$data" && [ -n "$waits$outdated" ] && ! is_allowed && ! is_replica || return 0
     refuse data-damaged "$data/$damage: the server would start without those keys, and its replicas would drop them" \
         "bring the other members back, and deploy; or '$0 allow $1' lets it start with the keys that are left"
 }

@@ -14,7 +14,7 @@ note_start() { # TOKEN
 # from an older disk than a stopped replica has. After `allow`, the operator has chosen this disk.
 note_facts() {
     facts=$(data_facts "$data" "$appendonly")
-    [ ! -e "$allowed" ] || facts=$facts${newline}allowed
+    ! is_allowed || facts=$facts${newline}allowed
     write_file "$started" "$facts" || rm -f "$started"
 }
 
@@ -26,7 +26,15 @@ note_end() {
     rm -f "$running" "$life" && sync -d "$data"
 }
 
-keeps_all() { [ "$appendonly" = yes ] && [ "$(setting appendfsync)" = always ]; }
+keeps_all() {
+    [ "$appendonly" = yes ] && [ "$(setting appendfsync)" = always ] || return 1
+    [ "$(setting no-appendfsync-on-rewrite)" != yes ] && ! has_copied_aof
+}
+
+# A file that was created after its last write is a copy, which may lack later writes. Not each system knows the first time.
+has_copied_aof() {
+    stat -c '%.9Y %.9W' "$data"/appendonlydir/*.aof 2>/dev/null | sort -n | awk 'END { exit !($2 + 0 > $1 + 0) }'
+}
 
 keeps_none() { [ "$appendonly" != yes ] && [ "$(setting save)" = '' ]; }
 

@@ -44,7 +44,7 @@ revivable_nodes() ( # DATA: prints the copy if `revive_nodes` would use it
 # The copy may lack the last second, in which this server may have been elected, or got slots. The other servers know.
 revive_nodes() { # PORT
     list=$(revivable_nodes "$data") || return 0
-    if may_win_slots "$list" && [ ! -e "$allowed" ]; then
+    if may_win_slots "$list" && ! is_allowed; then
         wait_because "$nodes is empty, and slots may have moved since its copy was made: asking the other servers"
         correct_list 30
         [ -n "$witness" ] ||

@@ -35,7 +35,7 @@ own_copy() (
 overtaken_copy() (
     own=$1
     case $own in
-    whole | recent) echo partial ;;
+    whole | synced | recent) echo partial ;;
     *) echo "$own" ;;
     esac
 )
@@ -46,7 +46,6 @@ is_newer() (
     offset_lead=$3  # bytes by which it is ahead of the disk, if both count in the same history
     contact_lead=$4 # seconds from the disk's last write to the replica's last word from its primary; unknown after a restart
     left_behind=$5  # it was gone while this primary still wrote to its disk
-    [ "$own" != synced ] || return 1
     if [ "$offset_lead" != - ]; then
         [ "$own" != whole ] || return 1
         [ "$offset_lead" -le 0 ] || return 0
@@ -60,11 +59,18 @@ is_newer() (
     [ "$own,$has_keys,$contact_lead" != outdated,yes,- ] || return 0
     [ "$contact_lead" != - ] || return 1
     # Times are whole seconds. Only a later life of this primary can beat a whole disk, which then is a restored one.
-    if [ "$own" = whole ]; then
-        [ "$contact_lead" -gt 2 ]
-    else
-        [ "$contact_lead" -ge -2 ]
-    fi
+    # A synced disk that was written until the crash may have writes that no replica has. Otherwise it was idle, or is restored.
+    case $own in
+    whole | synced) [ "$contact_lead" -gt 2 ] ;;
+    *) [ "$contact_lead" -ge -2 ] ;;
+    esac
+)
+
+# Succeeds if a replica has heard from this primary after a consent to its start. Then that consent was for an earlier start.
+has_run_since() (
+    allowed_at=$1 heard_at=$2
+    [ "$heard_at" != - ] || return 1
+    [ "$heard_at" -gt $((allowed_at + 2)) ]
 )
 
 # Succeeds if one replica has newer data than another. Each has a replication ID, an offset, and a rank from `rank_of`.

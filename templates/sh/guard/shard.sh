@@ -12,7 +12,7 @@ settle_role() { # PORT OWN-COPY: returns when the server may start. Sets `doubt`
     none) tell "this server has lost its data files: asking its replicas for newer data before it starts" ;;
     *) tell "this primary may lack its last writes: asking its replicas for newer data before it starts" ;;
     esac
-    can_connect || [ -e "$allowed" ] ||
+    can_connect || is_allowed ||
         refuse no-tcp-client "this host has no $client: the shard can't be asked for newer data" "install it; or $way_out"
     read_own_position
     start=$(ticks) told='' best=''
@@ -34,12 +34,19 @@ choose_action() { # PORT: looks at all members once, and sets `action`
     [ -z "$best" ] || own_copy=$(overtaken_copy "$own_copy")
     standings='' waits='' best='' heir='' passed_over='' doubt=''
     look_around "$1"
+    drop_used_consent
     # shellcheck disable=SC2086  # a word for each member
-    action=$(decide "$own_copy" "$(fact test -e "$allowed")" "$waited" $standings)
+    action=$(decide "$own_copy" "$(fact is_allowed)" "$waited" $standings)
+}
+
+drop_used_consent() { # after `look_around`
+    [ -n "$best" ] && is_allowed && has_run_since "$allowed_at" "$best_heard_at" || return 0
+    rm -f "$allowed" || unusable "$allowed can't be removed"
+    tell "$best has heard from this server since its start was allowed: that consent is used up"
 }
 
 tell_lead() {
-    if [ -e "$allowed" ]; then
+    if is_allowed; then
         tell "allowed by the operator: starting with the data on this disk"
     elif [ "$own_copy" != whole ] && [ "$own_copy" != synced ]; then
         tell "no replica has newer data than this disk: starting$passed_over"

@@ -40,6 +40,7 @@ read_limit() {
 
 ready() { # PORT
     paths "$1"
+    starting_since=$(date +%s)
     note_end
     try_nodes
     [ "$platform" = hosts ] || [ "$mode" = standalone ] || mend_pod "$1"
@@ -132,12 +133,6 @@ become() { # PORT
     [ "$appendonly" != "$(setting appendonly)" ] || exec "$@"
     tell "starting with appendonly $appendonly, which has the later data; the next deploy switches it live"
     exec "$@" --appendonly "$appendonly"
-}
-
-allow() { # PORT
-    paths "$1"
-    check_owner
-    as_user touch "$allowed" || refuse data-dir-unwritable "$allowed can't be written" "look at its file system, owner and mode"
 }
 
 # Under systemd: kills the process group of the server that has ended. It has the server's forks and the guard's watchers.

@@ -26,6 +26,9 @@ WRITTEN, NOW, OFFSET = 1_800_000_000, 1_800_000_100, 5000
 
 WORLD = f"""
 date() {{ echo {NOW}; }}
+stat() {{ echo "$consent_time"; }}
+rm() {{ allowed=''; }}
+tell() {{ :; }}
 says() {{ [ "$role" = master ]; }}
 ask_server() {{ eval "answer_$1"; }}
 ask_saved_at() {{ echo "$saved"; }}
@@ -127,6 +130,7 @@ def call_of(state: State) -> str:
         f"votes='{len(votes)} {votes.count('m')} {votes.count('a')} {votes.count('n')}'",
         f"own_copy=$(own_copy {state.persistence} {files} {crashed} {importing})",
         f"best={'a:1' * ('overtaken' in facts)}",
+        f"consent_time={WRITTEN + int(facts['allowed']) if facts.get('allowed') else NOW}",
         f"outcome {allowed}",
     ]
     return "\n".join(lines)
@@ -138,7 +142,7 @@ def first_mistake(rule: str, shell: str = "sh") -> str:
     def check(call: str, wanted: str, text: str) -> str:
         return f'found=$(exec 2>&1; {call})\n[ "$found" = "{wanted}" ] || {{ echo "{text}: $found"; exit; }}'
 
-    script = ["set -u", f". '{PARTS}/basics.sh'", rule, f". '{PARTS}/shard.sh'"]
+    script = ["set -u", f". '{PARTS}/basics.sh'", rule, f". '{PARTS}/consent.sh'", f". '{PARTS}/shard.sh'"]
     script += [check(f"hold_for {facts}", hold, facts) for facts, hold in HOLDS.items()]
     for mode, part in (("sentinel", "sentinels.sh"), ("cluster", "cluster.sh")):
         script += [f"mode={mode}", f". '{PARTS}/{part}'", WORLD]
