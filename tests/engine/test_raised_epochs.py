@@ -4,7 +4,7 @@ import re
 
 import pytest
 from tests.kit.clusters import lab
-from tests.kit.releases import each_release
+from tests.kit.releases import each_release, releases
 
 from shardwright.modes.cluster.mode import ClusterMode
 
@@ -30,3 +30,27 @@ def test_all_new_primaries_are_as_far_ahead_as_the_run_says(tmp_path, binary):
         assert mode.await_service(made.context(), is_chosen=True) == ""
         epochs = [int(made[n].execute_command("CLUSTER INFO")["cluster_my_epoch"]) for n in survivors]
         assert min(epochs) - before >= lead > 30
+        for n in survivors:
+            made.servers[n].kill()
+            assert saved_epoch(made.servers[n]) - before >= lead
+
+
+def saved_epoch(server):
+    lines = (server.directory / "nodes.conf").read_text().splitlines()
+    return next(int(line.split()[6]) for line in lines if "myself" in line)
+
+
+@releases(long=("valkey-9.1",))
+def test_nothing_is_promised_if_a_node_goes_on_without_saving(tmp_path, binary):
+    with lab(tmp_path, binary=binary) as made:
+        made.deploy()
+        n = [server.seat for server in made.servers].index(made.topology.shards[0].primary)
+        made[n].config_set("cluster-config-save-behavior", "best-effort")
+        file = made.servers[n].directory / "nodes.conf"
+        file.unlink()
+        file.mkdir()  # even root can't put a file in its place
+        outlook = ClusterMode(None, made.topology).raise_epochs(made.context(), ())
+        assert f"did not save its epoch ({made.servers[n].seat}: " in outlook
+        file.rmdir()
+        made[n].execute_command(outlook.rpartition("send it: ")[2])
+        assert saved_epoch(made.servers[n]) > 30

@@ -98,10 +98,11 @@ class Machine:
         )
         return _environment(self.directory, text, self.leaving)
 
-    def start(self) -> None:
-        """Start all processes that do not run, and wait until they listen."""
+    def start(self, ports: Collection[int] = ()) -> None:
+        """Start all processes that do not run, or only those with these ports, and wait until they listen."""
         for seat, process in self._all().items():
-            if self._port(seat) not in self.running:
+            port = self._port(seat)
+            if port not in self.running and (port in ports or not ports):
                 self._start(seat, process)
         for port in self.running:
             wait_for(partial(self._listens, port), limit=FAILOVER_LIMIT)

@@ -437,6 +437,8 @@ def promote(session: Session, recoveries: Sequence[Recovery]) -> str:
     with session.context() as context:
         for recovery, seat in zip(recoveries, heirs, strict=True):
             session.environment.mode.promote(context, seat, deposes=recovery.shard.primary.running)
+    if outlook and split.raises_again(session):
+        outlook = split.raise_epochs(session, heirs)
     return outlook
 
 

@@ -62,6 +62,14 @@ def raise_epochs(session: Session, heirs: Collection[Seat]) -> str:
         return session.environment.mode.raise_epochs(context, heirs)
 
 
+def raises_again(session: Session) -> bool:
+    """Whether the epochs also rise after a promotion.
+
+    Sentinels give a new primary the raised epoch only if they promoted it themselves, and don't say whether they saved it.
+    """
+    return not session.environment.spec.mode.sharded
+
+
 def with_split_phases(
     session: Session, promotions: Sequence[Phase], *, raises_epochs: bool, tells: bool
 ) -> list[Phase]:
@@ -74,6 +82,8 @@ def with_split_phases(
         epochs, service = session.environment.mode.preview_split(context, heirs)
     if raises_epochs and epochs is not None:
         phases.insert(0, epochs)
+        if promotions and raises_again(session):
+            phases.append(epochs)
     if tells and service is not None:
         phases.append(service)
     return phases

@@ -28,6 +28,7 @@ from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, RESET_STATIS
 
 REFRESH_TIME_SERIES: Command = ("TIMESERIES.REFRESHCLUSTER",)
 """That of `RefreshTimeSeries`."""
+SAVE_NODES: Command = ("CLUSTER", "SAVECONFIG")
 
 
 def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:

@@ -21,8 +21,8 @@ from shardwright.spec.model import Security
 
 CLOSE_CLIENTS: tuple[Command, ...] = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
 SAVE_SETTINGS: Command = ("CONFIG", "REWRITE")
-SAVE_USERS: Command = ("SENTINEL", "FLUSHCONFIG")
-"""An adopted Sentinel has no other file than the one that it writes itself."""
+SAVE_SENTINEL: Command = ("SENTINEL", "FLUSHCONFIG")
+"""A Sentinel writes and syncs its file, or says that it failed."""
 PASSWORDS_ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("SENTINEL", "CONFIG", "GET", "sentinel-*"))
 """Read-only: the users of a Sentinel, with the hashes of their passwords, and the login that it uses for other
 Sentinels."""
@@ -87,6 +87,11 @@ def greeting(peer: Mapping[str, str], name: str, primary: tuple[str, int], epoch
     """The message by which the Sentinel `peer` tells another one its epoch, and that of the primary `name`."""
     fields = (peer["ip"], peer["port"], peer["runid"], epoch, name, *primary, primary_epoch)
     return ("PUBLISH", "__sentinel__:hello", ",".join(map(str, fields)))
+
+
+def request_vote(primary: tuple[str, int], epoch: int, run_id: str) -> Command:
+    """Ask a Sentinel to vote for the Sentinel `run_id`. It takes the epoch if its own is lower."""
+    return ("SENTINEL", "IS-MASTER-DOWN-BY-ADDR", *primary, epoch, run_id)
 
 
 def set_option(name: str, option: str, value: str | int) -> Command:

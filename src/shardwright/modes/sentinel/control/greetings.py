@@ -24,20 +24,21 @@ class Greetings:
     def __init__(self, sentinels: Iterable[Seat], name: str, transport: Transport) -> None:
         self._name, self._transport = name, transport
         self._peers: dict[Seat, dict[str, str]] = {}
-        self._refusals: list[str] = []
+        self._refusals: dict[Seat, str] = {}
         questions = dict.fromkeys(sentinels, (("SENTINEL", "SENTINELS", name),))
         for seat, answer in transport.ask(questions, timeout=TIMEOUT).items():
             if not isinstance(answer, Silence) and isinstance(answer[0], list) and answer[0]:
                 self._peers[seat] = parse_settings(answer[0][0])
             else:
-                self._refusals.append(f"{seat}: {refusal_of(answer) or 'it knows no other Sentinel'}")
+                self._refusals[seat] = refusal_of(answer) or "it knows no other Sentinel"
 
-    def send(self, epoch: int, primary: Address, primary_epoch: int) -> str:
-        """A Sentinel takes each of these epochs if its own is lower. Returns the first refusal; empty if there is none."""
+    def send(self, epoch: int, primary: Address, primary_epoch: int) -> dict[Seat, str]:
+        """A Sentinel takes each of these epochs if its own is lower. Returns the refusals."""
         commands = {
             seat: (greeting(peer, self._name, primary, epoch, primary_epoch),) for seat, peer in self._peers.items()
         }
+        refusals = dict(self._refusals)
         for seat, answer in self._transport.ask(commands, timeout=TIMEOUT).items():
             if refusal := refusal_of(answer):
-                return f"{seat}: {refusal}"
-        return next(iter(self._refusals), "")
+                refusals[seat] = refusal
+        return refusals

@@ -16,10 +16,10 @@ from shardwright.model.plan import Hazard, Phase, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
 from shardwright.model.sentinel_steps import TellPassword
-from shardwright.model.wire import Reply, ReplyError, Silence
+from shardwright.model.wire import Reply, ReplyError, Silence, refusal_of
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import Rotation, Survey, refused
-from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_USERS, password_commands
+from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
 from shardwright.modes.sentinel.sentinel_users import reworded, sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.logins import accepted, listed_users, valid
@@ -125,7 +125,7 @@ def admit(topology: Topology, context: RunContext, rotation: Rotation) -> None:
 
     Raises:
         ObservationError: ``password-refused``.
-        ApplyError: ``password-not-admitted``.
+        ApplyError: ``password-not-admitted``, ``step-refused``.
     """
     while phase := next(admitting_phases((found := survey(topology, rotation)).standings, rotation), None):
         _carry_out(phase, found, topology, context, rotation)
@@ -141,7 +141,7 @@ def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:
 def _carry_out(phase: Phase, found: Survey, topology: Topology, context: RunContext, rotation: Rotation) -> None:
     """Send each step with a login that its Sentinel accepts, and check that it took effect."""
     with context.frame.running(phase):
-        refusal = _send(phase, found, topology, rotation)
+        refusal, unsaved = _send(phase, found, topology, rotation)
         after = survey(topology, rotation).standings
         left = [*steps_of([*admitting_phases(after, rotation), *retiring_phases(after, rotation)])]
         if unmet := [step for step in phase.steps if step in left or step.node not in after]:
@@ -149,16 +149,24 @@ def _carry_out(phase: Phase, found: Survey, topology: Topology, context: RunCont
             cause = f": {refusal}" if refusal else ""
             hint = "look at their logs; then run the same command again: it continues"
             raise ApplyError("password-not-admitted", f"'{phase.name}' had no effect on {names}{cause}", hint=hint)
+        # An adopted Sentinel has no other file than the one that it writes itself.
+        if unsaved and not rotation.writes_files:
+            text = f"'{phase.name}' was not saved, so a restart would undo it: {'; '.join(unsaved)}"
+            hint = "fix the cause, and send each of them  SENTINEL FLUSHCONFIG  before you run the same command again"
+            raise ApplyError("step-refused", text, hint=hint)
 
 
-def _send(phase: Phase, found: Survey, topology: Topology, rotation: Rotation) -> str:
-    """Returns the error message of the last Sentinel that refused its step."""
+def _send(phase: Phase, found: Survey, topology: Topology, rotation: Rotation) -> tuple[str, list[str]]:
+    """Returns the error message of the last Sentinel that refused its step, and those of all that could not save it."""
     refusal = ""
+    unsaved = []
     for step in phase.steps:
         commands = password_commands(step, topology.primary_name, rotation.security)
-        answer = rotation.ask_as(found.entered[step.node], {step.node: (*commands, SAVE_USERS)})[step.node]
+        answer = rotation.ask_as(found.entered[step.node], {step.node: (*commands, SAVE_SENTINEL)})[step.node]
         if isinstance(answer, Silence):
             refusal = answer.detail
         elif errors := [reply.message for reply in answer if isinstance(reply, ReplyError)]:
             refusal = errors[0]
-    return refusal
+            if failure := refusal_of(answer[-1:]):
+                unsaved.append(f"{step.node}: {failure}")
+    return refusal, unsaved

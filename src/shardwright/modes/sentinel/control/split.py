@@ -11,16 +11,14 @@ from shardwright.model.plan import Configure, Phase, RaiseEpoch, Until
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.recovery import RAISE_EPOCHS, SERVICE_LIMIT
 from shardwright.modes.run_context import RunContext
-from shardwright.modes.sentinel.control.greetings import Greetings
+from shardwright.modes.sentinel.control.epochs import LEAD, gain_lead, save_epochs
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
-from shardwright.modes.sentinel.state import State
+from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.commands import config_set
 from shardwright.server.limits import replicas_to_write
 from shardwright.waiting import Wait
 
-LEAD = 1_000_000
-"""The epochs to gain. The other side gains one with each election."""
 MIN_REPLICAS = "min-replicas-to-write"
 
 
@@ -57,13 +55,27 @@ def raise_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat
         return "their Sentinels make this side follow the old primary, as none runs here; stop them first"
     if (phase := _epoch_phase(state, heirs)) is None:
         return ""
-    epoch = LEAD + max(watch.epoch for watch in watches.values())
     with context.frame.running(phase):
-        greetings = Greetings(watches, topology.primary_name, context.transport)
-        # A primary that is to be replaced must not get the new epoch.
-        if refusal := greetings.send(epoch, state.named[0], 0 if heirs else epoch):
-            return f"they may overwrite this side, which took no new epoch ({refusal}); stop them first"
+        doubts = gain_lead(watches, topology.primary_name, _winner(state, heirs), context.transport)
+        unsaved = save_epochs(watches, context.transport)
+    if doubts:
+        return f"they may overwrite this side, whose new epoch is not confirmed ({'; '.join(doubts)}); stop them first"
+    if unsaved:
+        return (
+            f"they may overwrite this side if a Sentinel restarts that did not save its epoch ({'; '.join(unsaved)}); "
+            "fix the cause, and send it: SENTINEL FLUSHCONFIG"
+        )
     return f"they follow this side, unless they hold {LEAD:,} elections or more before that"
+
+
+def _winner(state: State, heirs: Collection[Seat]) -> Address | None:
+    """The primary that gets the new epoch. None before a promotion: the one that is to be replaced must not get it."""
+    if not heirs:
+        return state.named[0]
+    for seat, view in state.servers.items():
+        if seat in heirs and view.primary is None:
+            return view.at
+    return None
 
 
 def await_service(topology: Topology, context: RunContext, *, may_write_alone: bool) -> str:

@@ -15,7 +15,7 @@ from shardwright.model.plan import Phase, RaiseEpoch
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SLOT_COUNT
 from shardwright.model.wire import Silence, refusal_of
-from shardwright.modes.cluster.commands import commands
+from shardwright.modes.cluster.commands import SAVE_NODES, commands
 from shardwright.modes.cluster.control.observation.observe import ALWAYS, TIMEOUT, observe, read_state
 from shardwright.modes.cluster.merge_views import merge_views
 from shardwright.modes.cluster.state import ClusterState, NodeState
@@ -57,11 +57,23 @@ def raise_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat
     wanted = LEAD + LEAD_PER_SHARD * len(topology.shards)
     with context.frame.running(Phase(RAISE_EPOCHS, steps, limit=LIMIT)) as progress:
         lead, refusal = _take_turns(steps, wanted, context)
+        unsaved = _save_epochs(steps, context)
         progress.result = f"{lead} ahead"
     if lead < len(topology.shards):
         cause = f" ({refusal})" if refusal else ""
         return f"they may overwrite this side, whose epochs rose by only {lead}{cause}; stop their servers first"
+    if unsaved:
+        return (
+            f"they may overwrite this side if a node restarts that did not save its epoch ({'; '.join(unsaved)}); "
+            "fix the cause, and send it: CLUSTER SAVECONFIG"
+        )
     return f"they follow this side, unless they hold {lead} elections or more before that"
+
+
+def _save_epochs(steps: Sequence[RaiseEpoch], context: RunContext) -> list[str]:
+    """Returns the refusals. With ``cluster-config-save-behavior best-effort``, a node takes epochs that it can't save."""
+    answers = context.transport.ask({step.node: (SAVE_NODES,) for step in steps}, timeout=TIMEOUT)
+    return [f"{seat}: {refusal}" for seat, answer in answers.items() if (refusal := refusal_of(answer))]
 
 
 def _owns_its_slots(node: NodeState, state: ClusterState) -> bool:
