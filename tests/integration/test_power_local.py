@@ -180,6 +180,29 @@ def test_all_servers_are_restarted_without_a_failed_write(cluster):
     assert (told.failed, missing(cluster, told.acknowledged)) == ([], [])
 
 
+def test_a_removal_asks_before_it_deletes_keys_that_are_only_in_memory(local):
+    port, spec = local.ports[0], SMALL.format(name=local.name, ports=local.ports[:1]) + "mode: standalone\n"
+    removal = ("remove", *STOP[1:])
+    local.write(spec + NOTHING)
+    assert (done := local.shardwright("deploy", ".")).code == 0, done
+    at(port).mset({f"key{n}": n for n in range(3001)})
+
+    owner = at(port)
+    owner.config_set("requirepass", "one that cluster.yml lacks")
+    assert says(done := local.shardwright(*removal, "--dry"), 4, "restart-loses-keys: no answer from"), done
+    owner.config_set("requirepass", CANARY)
+
+    local.write(spec)  # persistence that was never deployed saves nothing
+    refused = local.shardwright(*removal)
+    assert says(refused, 4, "the removal deletes its 3,001 keys"), refused
+    assert at(port).dbsize() == 3001
+
+    done = local.shardwright(*removal, *advised("hazard-not-allowed", refused.err, "--allow").split())
+    assert says(done, 0, "only in memory are gone"), done
+    assert "data and logs are left" not in done.out + done.err
+    assert local.servers() == []
+
+
 @pytest.mark.long
 def test_one_server_needs_a_consent_for_each_loss(local):
     port, spec = local.ports[0], SMALL.format(name=local.name, ports=local.ports[:1]) + "mode: standalone\n"

@@ -12,10 +12,12 @@ from shardwright.model.plan import Hazard
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
 from shardwright.model.start_state import storage_losses
+from shardwright.model.wording import listed
 from shardwright.modes.replication.control.last_copies import read_last_copy_hazards
-from shardwright.modes.replication.stop_hazards import last_copy_hazards
-from shardwright.server.last_save import ON_EXIT, skips_last_save, unsaved_writes_hazard
-from shardwright.spec.model import ClusterSpec
+from shardwright.modes.replication.control.last_writes import read_copies
+from shardwright.modes.replication.stop_hazards import CopyState, last_copy_hazards, last_in_memory, removal_hazards
+from shardwright.modes.settings.server_configuration import persistence_settings
+from shardwright.server.last_save import ON_EXIT, saves_on_exit
 
 
 def losses_of(session: Session) -> Mapping[Seat, str]:
@@ -39,12 +41,39 @@ def hazards_of_stopping(session: Session, stopping: Collection[Seat], losses: Ma
         return list(last_copy_hazards(stopping, {}, losses))
 
 
-def unsaved_writes(spec: ClusterSpec, running: Collection[Seat]) -> list[Hazard]:
-    """The hazard of a removal that stops these servers, if `cluster.yml` tells them not to save."""
-    settings = {ON_EXIT: spec.setting(ON_EXIT, "")}
-    if running and skips_last_save(settings, aof=spec.persistence.aof):
-        return [unsaved_writes_hazard(spec.name)]
-    return []
+def unsaved_keys(session: Session, running: Collection[Seat]) -> list[Hazard]:
+    """The hazards of a removal that stops these servers, if their keys are only in memory.
+
+    The servers decide, because `cluster.yml` may have changed since the last deploy. It counts only for silent ones.
+    """
+    spec = session.environment.spec
+    copies = _copies_of(session, running)
+    hazards = [*removal_hazards(last_in_memory(running, copies, sharded=spec.mode.sharded))]
+    if hazards and spec.kubernetes is None:
+        # The removal may be limited to some hosts. Only now is it worth waiting for the others.
+        copies |= _copies_of(session, {*session.environment.servers.nodes}.difference(running))
+        hazards = [*removal_hazards(last_in_memory(running, copies, sharded=spec.mode.sharded))]
+
+    silent = sorted(seat for seat in running if seat not in copies)
+    settings = {**persistence_settings(spec), ON_EXIT: spec.setting(ON_EXIT, "")}
+    if silent and not saves_on_exit(settings, aof=spec.persistence.aof):
+        text = (
+            f"no answer from {listed(silent)}, and by cluster.yml a server saves nothing when it exits: the removal "
+            "deletes the keys that are only in memory there"
+        )
+        hazards.append(Hazard(HazardKind.RESTART_LOSES_KEYS, spec.name, text))
+    return hazards
+
+
+def _copies_of(session: Session, seats: Collection[Seat]) -> dict[Seat, CopyState]:
+    """What these servers hold, as far as they answer."""
+    if not seats:
+        return {}
+    try:
+        with closing(session.transport()) as transport:
+            return read_copies(seats, transport)[0]
+    except ShardwrightError:  # a removal works without certificates
+        return {}
 
 
 def refuse_hidden_keys(session: Session, stopping: Collection[Seat]) -> None:

@@ -287,7 +287,7 @@ VERBS: Mapping[Command, Verb] = {
         subcommand=Subcommand(
             "Remove a cluster.",
             (
-                "To stop running servers and keep their data, add --allow stops-servers. To delete the data too, add "
+                "To stop running servers and keep their saved data, add --allow stops-servers. To delete the data too, add "
                 "--confirm-data NAME with the cluster's name.",
             ),
             runs_script=True,

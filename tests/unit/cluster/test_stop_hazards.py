@@ -1,10 +1,12 @@
 """Which consents a stop needs, by what the servers say."""
 
+from dataclasses import replace
+
 import pytest
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.stop_hazards import copy_state, last_copy_hazards, stop_hazards
+from shardwright.modes.replication.stop_hazards import CopyState, copy_state, last_copy_hazards, last_in_memory, removal_hazards, stop_hazards
 
 A, B = Seat("a:6379", "a"), Seat("b:6379", "b")
 PRIMARY = {"role": "master", "aof_enabled": "0", "db0": "keys=2,expires=0,avg_ttl=0", "db3": "keys=5,expires=1"}
@@ -72,3 +74,37 @@ def test_a_server_that_would_come_back_empty_stops_only_if_its_shard_keeps_a_cop
     copies = {seat: copy_state(info, SAVES) for seat, info in ((A, LEADS), (B, other)) if info}
     hazards = last_copy_hazards(stopping, copies, dict.fromkeys(losing, "its files were deleted"))
     assert [(one.code, one.subject) for one in hazards] == [("restart-loses-keys", seat.name) for seat in refused]
+
+
+CACHE = CopyState(is_primary=True, keys=7, saves=False, history="one")
+CACHE_REPLICA = replace(CACHE, is_primary=False)
+LEAVING = replace(A, leaving=True)
+
+
+@pytest.mark.parametrize(
+    ("stopping", "copies", "losing"),
+    [
+        pytest.param([A, B], {A: CACHE, B: CACHE_REPLICA}, [A], id="a whole shard"),
+        pytest.param([A], {A: replace(CACHE, keys=0)}, [A], id="clients may still write"),
+        pytest.param([A, B], {A: replace(CACHE, saves=True), B: CACHE_REPLICA}, [], id="the primary saves"),
+        pytest.param([A], {A: CACHE, B: CACHE_REPLICA}, [], id="the replica stays"),
+        pytest.param([B], {A: CACHE, B: CACHE_REPLICA}, [], id="the primary stays"),
+        pytest.param([A], {A: CACHE, B: replace(CACHE_REPLICA, linked=False)}, [A], id="a stale replica stays"),
+        pytest.param([A], {A: CACHE, B: replace(CACHE, history="two")}, [A], id="another shard stays"),
+        pytest.param([B], {B: replace(CACHE_REPLICA, linked=False)}, [B], id="the primary is dead"),
+        pytest.param([LEAVING], {LEAVING: replace(CACHE, keys=0)}, [], id="it has left"),
+        pytest.param([LEAVING], {LEAVING: CACHE, B: replace(CACHE, history="two")}, [A], id="it has yet to leave"),
+    ],
+)
+def test_a_removal_asks_for_the_last_copy_in_memory(stopping, copies, losing):
+    hazards = removal_hazards(last_in_memory(stopping, copies, sharded=True))
+    assert [(one.code, one.subject) for one in hazards] == [("restart-loses-keys", seat.name) for seat in losing]
+
+
+def test_the_old_keys_of_a_server_that_has_left_its_sentinels_are_no_loss():
+    assert last_in_memory([LEAVING], {LEAVING: CACHE, B: replace(CACHE, history="two")}, sharded=False) == {}
+
+
+def test_a_removal_asks_if_the_last_copy_can_not_be_saved():
+    full_disk = copy_state({**PRIMARY, "rdb_last_bgsave_status": "err"}, SAVES)
+    assert [hazard.code for hazard in removal_hazards({A: full_disk})] == ["discards-writes"]

@@ -8,7 +8,7 @@ from functools import partial
 
 from shardwright.app.hosts.run_hosts import HostChange, RunHosts
 from shardwright.app.job import Job
-from shardwright.app.last_copies import hazards_of_stopping, losses_of, refuse_hidden_keys, unsaved_writes
+from shardwright.app.last_copies import hazards_of_stopping, losses_of, refuse_hidden_keys, unsaved_keys
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.consent import missing_consent
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -29,6 +29,7 @@ class HostRemoval(Job[HostChange]):
 
     hosts: RunHosts
     left_out: str
+    _loses_keys: bool = False
     subject = "the removal"
 
     def plan(self) -> Plan[HostChange]:
@@ -53,6 +54,8 @@ class HostRemoval(Job[HostChange]):
     def finish(self) -> None:
         """Say what stays on each host."""
         self.hosts.on_each(_still_running)
+        if self._loses_keys:
+            self.hosts.session.notes.append("The keys and writes that were only in memory are gone.")
         for host in self.hosts.included:
             left = leftovers(*host.blueprint_and_state, with_data=self._with_data, removed=bool(host.changes))
             self.hosts.session.notes += [f"{host.spec.name}: {text}" for text in left]
@@ -85,7 +88,9 @@ class HostRemoval(Job[HostChange]):
         ]
         refuse_hidden_keys(session, running)
         lost_files = hazards_of_stopping(session, servers, losses_of(session))
-        return (*foreign, *lost_files, *unsaved_writes(session.environment.spec, running))
+        losses = (*lost_files, *unsaved_keys(session, running))
+        self._loses_keys = bool(losses)
+        return (*foreign, *losses)
 
     def _refusals(self, host: HostInspection) -> Iterable[ShardwrightError]:
         if errors := removal_refusals(host.spec, *host.blueprint_and_state):

@@ -70,7 +70,8 @@ class PodPower:
         """See `Power.require_stoppable`."""
         if pods_of(self.platform.spec).empty_dir:
             text = "these pods have no volume claims, so a stop would keep nothing that a start could use"
-            hint = f"shardwright remove {ENVIRONMENT} --data allow=stops-servers  ends them; a deploy makes new, empty ones"
+            removal = f"shardwright remove {ENVIRONMENT} --data confirm_data={self.platform.spec.name}"
+            hint = f"{removal}  ends them, and deletes their keys; a deploy makes new, empty ones"
             raise PlanError("option-refused", text, hint=hint)
         sets = read_sets(self.platform.api, self.platform.spec.name)
         if deleting := [found.name for found in sets if found.deletes_claims]:

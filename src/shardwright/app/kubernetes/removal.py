@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from shardwright.app.job import Job, PlatformStep
-from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_writes
+from shardwright.app.last_copies import hazards_of_stopping, refuse_hidden_keys, unsaved_keys
 from shardwright.app.session import Session
 from shardwright.errors import PlanError
 from shardwright.model.hazard_kind import HazardKind
@@ -93,7 +93,7 @@ class PodRemoval(Job[DeleteObject]):
             raise PlanError("confirmation-differs", f"{text}; their keys are only in memory", hint=hint)
         refuse_hidden_keys(self.session, running)
         yield Hazard(HazardKind.STOPS_SERVERS, names, text)
-        yield from unsaved_writes(spec, running)
+        yield from unsaved_keys(self.session, running)
 
     def _last_copy_hazards(self) -> Iterable[Hazard]:
         api, spec = self.platform.api, self.platform.spec

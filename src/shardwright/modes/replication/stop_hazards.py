@@ -122,3 +122,41 @@ def stop_hazards(
     if len(staying) > 1 and not sharded:
         text = f"{listed(staying)} are all primaries: after a start, only the writes of one of them are kept"
         yield Hazard(HazardKind.DISCARDS_WRITES, staying[0].name, text)
+
+
+def last_in_memory(
+    stopping: Collection[Seat], copies: Mapping[Seat, CopyState], *, sharded: bool
+) -> dict[Seat, CopyState]:
+    """Those of the `stopping` servers whose keys no server that keeps running has. A primary stands for its replicas.
+
+    Args:
+        stopping: the servers that stop together.
+        copies: what each server holds that has answered, whether it stops or not.
+        sharded: whether several primaries are normal.
+    """
+    staying = [copy for seat, copy in copies.items() if seat not in stopping and copy.linked]
+    kept_histories = {copy.history for copy in staying}
+    primary_histories = {copy.history for copy in copies.values() if copy.is_primary}
+    primary_stays = any(copy.is_primary for copy in staying)
+    last = {}
+    for seat, copy in copies.items():
+        if seat not in stopping or copy.history in kept_histories:
+            continue
+        if not copy.is_primary and (copy.history in primary_histories or not copy.keys):
+            continue
+        # A server that has left is a primary of its own: empty in a cluster, with old keys under Sentinels.
+        has_left = seat.leaving and (not copy.keys if sharded else primary_stays)
+        if not has_left:
+            last[seat] = copy
+    return last
+
+
+def removal_hazards(last: Mapping[Seat, CopyState]) -> Iterator[Hazard]:
+    """A hazard for each of the servers from `last_in_memory` that would not leave its keys on its disk."""
+    for seat, copy in last.items():
+        if not copy.saves:  # even without keys: clients may write until the stop
+            text = f"{seat} saves nothing when it exits: the removal deletes its {count(copy.keys, 'key')}"
+            yield Hazard(HazardKind.RESTART_LOSES_KEYS, seat.name, text)
+        elif copy.failing:
+            text = f"{seat} can't write to its disk ({', '.join(copy.failing)}): writes that only it has may be lost"
+            yield Hazard(HazardKind.DISCARDS_WRITES, seat.name, text)

@@ -338,7 +338,7 @@ def refused(seats: Sequence[Seat], security: Security, who: str = "") -> Observa
     if not fields:
         hint = (
             "give the servers' password as security.password. To remove the password: with the old cluster.yml, stop the "
-            f"cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  and deploy "
+            f"cluster, which keeps its saved data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers  and deploy "
             "with the new one"
         )
         text = f"{who}{_listed(seats)} refused access without a password"

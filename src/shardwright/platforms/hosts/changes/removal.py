@@ -95,7 +95,9 @@ def leftovers(blueprint: Blueprint, state: HostState, *, with_data: bool, remove
     left = [i.data for i in blueprint.instances if state.path(i.data).kind == "directory"]
     if not with_data and (left := [*left, *_log_directories(blueprint, state)]):
         again = f"the same command with --data confirm_data={blueprint.cluster}"
-        yield f"data and logs are left in {', '.join(left)}; to delete them: {again}"
+        saved_files = {name for server in blueprint.servers for name in state.data_of(server.name).held}
+        what = "data and logs" if saved_files - {"nodes.conf"} else "no keys are saved here; other files and logs"
+        yield f"{what} are left in {', '.join(left)}; to delete them: {again}"
     if masked := [u for u in blueprint.engine.masked_units if state.unit(u).load == "masked"]:
         yield f"packages stay, and {', '.join(masked)} stays masked (systemctl unmask)"
     if state.retired_units:

@@ -31,7 +31,7 @@ from shardwright.spec.checks.sentinel import PORT_DISTANCE
 from shardwright.spec.model import Mode, ServiceManager
 
 PRODUCTS = ("redis", "valkey")
-_STOP = f"stop the cluster, which keeps its data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers"
+_STOP = f"stop the cluster, which keeps its saved data:  shardwright remove {ENVIRONMENT} --data allow=stops-servers"
 STOP_FIRST = f"{_STOP}  and deploy again"
 
 
@@ -129,8 +129,7 @@ def data_elsewhere(who: str, instance: Instance, directory: str) -> PlanError:
         "data-path-changed",
         f"{who}: {instance.name} runs with its data in {directory}, and cluster.yml now wants {instance.data}, "
         "where it would find no data at its next start",
-        hint="put paths in cluster.yml back. To move the data: with the old paths, stop the cluster, which keeps its data:  "
-        f"shardwright remove {ENVIRONMENT} --data allow=stops-servers  then on each host:  "
+        hint=f"put paths in cluster.yml back. To move the data: with the old paths, {_STOP}  then on each host:  "
         f"mkdir -p {parent(new)} && mv -T {old} {new}  and deploy with the new paths",
     )
 

@@ -13,7 +13,7 @@ from shardwright.server.config_lines import values_of
 from shardwright.server.start_lines import start_lines
 
 STOP_FIRST = (
-    f"put tls back; or stop the cluster, which keeps its data:  shardwright remove {ENVIRONMENT} "
+    f"put tls back; or stop the cluster, which keeps its saved data:  shardwright remove {ENVIRONMENT} "
     "--data allow=stops-servers  and deploy again"
 )
 
