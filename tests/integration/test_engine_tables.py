@@ -18,7 +18,6 @@ from shardwright.server.replies import product_of
 
 pytestmark = pytest.mark.engine
 SERIES = [tuple(table.series.split()) for product in ("redis", "valkey") for table in tables(product)]
-SERIES.remove(("valkey", "8.0"))  # only Debian's backports have it
 CASES = [pytest.param(one, id="-".join(one), marks=[pytest.mark.long] * (one not in RELEASES)) for one in SERIES]
 
 

@@ -20,7 +20,7 @@ from tests.kit.lab.added_layers import PREINSTALLED, STAND_IN, STAND_IN_DNF5
 
 def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:
     """The name of each thing, and the function that gets it."""
-    for product, series in releases.RELEASES:
+    for product, series in (*releases.RELEASES, releases.FORKED):
         yield f"{product} {series}", partial(releases.release_or_skip, product, series)
     for library in (*(clients.LIBRARIES if long else clients.IN_EVERY_RUN), *clients.JOB_QUEUES):
         yield library, partial(clients.program, library)

@@ -1,4 +1,4 @@
-"""Stand-ins for engines that are newer than our tables, made of the bundled Valkey."""
+"""Stand-ins for engines that are newer than our tables or that we can't get, made of the bundled Valkey."""
 
 from __future__ import annotations
 
@@ -23,9 +23,18 @@ exec {server} "$@"
 
 def future_valkey(directory: Path) -> Path:
     """A server that reports `VERSION`, and whose snapshots have the header of `FORMAT` and a right checksum."""
+    return _patched(directory, VERSION, (b"%s%03d\0", b"%%s%03d\0\0" % FORMAT))
+
+
+def valkey_without_zones(directory: Path) -> Path:
+    """A server that reports 7.2.7, and does not start with ``availability-zone``."""
+    return _patched(directory, "7.2.7", (b"availability-zone\0", b"availability-none\0"))
+
+
+def _patched(directory: Path, reported: str, patch: tuple[bytes, bytes]) -> Path:
     _, version = identify_binary(program(bundled_binary(), "--version").decode())
     code = bundled_binary().read_bytes()
-    for old, new in ((f"\0{version}\0".encode(), f"\0{VERSION}\0".encode()), (b"%s%03d\0", b"%%s%03d\0\0" % FORMAT)):
+    for old, new in ((f"\0{version}\0".encode(), f"\0{reported}\0".encode()), patch):
         assert old in code, old
         assert len(old) == len(new), old
         code = code.replace(old, new)

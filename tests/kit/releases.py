@@ -22,10 +22,17 @@ from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "shardwright-test"
-SUITES = {("redis", "7.0"): "bookworm", ("redis", "8.0"): "trixie", ("valkey", "8.1"): "trixie"}
+SUITES = {
+    ("redis", "7.0"): "bookworm",
+    ("redis", "8.0"): "trixie",
+    ("valkey", "8.1"): "trixie",
+    ("valkey", "8.0"): "bookworm-backports",
+}
 """The Debian suite for each release. All others come from conda-forge."""
 RELEASES = (("valkey", "9.1"), ("redis", "7.0"), ("valkey", "8.1"), ("redis", "8.0"), ("redis", "8.8"))
 """The releases that this project is tested with: the newest Valkey, the oldest Redis, then the others."""
+FORKED = ("redis", "7.2")
+"""The release that Valkey began with. Its parser stands in for that of Valkey 7.2, which no source here offers."""
 
 
 def releases(*names: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:

@@ -75,6 +75,9 @@ def tables(product: str) -> tuple[Table, ...]:
     """All tables of a product (``redis`` or ``valkey``), oldest first."""
     directory = files(__package__) / "data"
     read = [_read(f.read_text("utf-8")) for f in directory.iterdir() if f.name.startswith(f"{product}-")]
+    if product == "valkey":
+        # Valkey 7.2 is a fork of Redis 7.2 with the same directives. Compared with a server of this version.
+        read.append(Table(product, Version(7, 2, 7), table("redis", Version(7, 2)).directives))
     return tuple(sorted(read, key=lambda t: t.version.series))
 
 

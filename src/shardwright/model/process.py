@@ -39,6 +39,7 @@ class Home:
         dns_only: whether its certificate lacks `address`.
         peers: host and client port of the server on each seat, by the name of the seat.
         zone: the zone of its host; empty if there is none, or if it can change.
+        version: the version of the engine that reads its files; empty if it is unknown.
     """
 
     seat: str
@@ -57,6 +58,7 @@ class Home:
     announce: str = ""
     certificate_digest: str = ""
     zone: str = ""
+    version: str = ""
 
     def route(self, host: str) -> str:
         """The address to connect to for a server that announces `host`. A NAT may not lead back to its own host."""

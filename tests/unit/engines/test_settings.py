@@ -140,8 +140,7 @@ def test_versions_without_a_table_get_the_nearest_lower_one_and_say_so() -> None
     guess = table("redis", Version(8, 4, 3))
     assert (guess.series, guess.known) == ("redis 8.0", False)
     assert table("valkey", Version(9, 9, 9)).series == "valkey 9.1"
-    assert table("valkey", Version(7, 2, 4)).series == "valkey 8.0"
-    assert not table("valkey", Version(7, 2, 4)).known
+    assert table("valkey", Version(7, 2, 4)).series == "valkey 7.2"
     assert table("valkey", Version(8, 1, 4)).known
     assert [t.series for t in tables_in("redis", VersionRange.parse(">=8"))] == ["redis 8.0", "redis 8.6", "redis 8.8"]
     assert [t.known for t in tables_in("redis", VersionRange.parse("8.4"))] == [False]

@@ -28,9 +28,11 @@ from shardwright.model.progress import no_progress
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.model.run import Command
 from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.nodes.label_nodes import label_nodes, node_labels
 from shardwright.platforms.kubernetes.control.platform import KubernetesPlatform
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait
+from shardwright.platforms.kubernetes.control.rollout.image_settings import rejected_by_image
 from shardwright.platforms.kubernetes.control.rollout.refused_changes import refuse_other_ca
 from shardwright.platforms.kubernetes.control.storage.volumes import check_class, refuse_second_cluster
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
@@ -90,6 +92,33 @@ def test_a_dry_deploy_shows_the_plan_and_writes_nothing(tmp_path: Path) -> None:
         assert "StatefulSet cache-shard-1" in shown[0].stdout
         assert (shown[0].stdout, shown[0].exit_code) == (shown[1].stdout, 0)
         assert there.objects == before
+
+
+SINCE_8 = SPEC.replace("settings: {", "settings: {dual-channel-replication-enabled: 'yes', ")
+
+
+@pytest.mark.parametrize(("tag", "code"), [("7.2-alpine", 4), ("8.0", 0), ("latest", 0)])
+def test_a_setting_that_the_image_lacks_is_refused(tmp_path: Path, tag: str, code: int) -> None:
+    with api_server() as there:
+        there.put("/apis/storage.k8s.io/v1/storageclasses/kept", {"metadata": DEFAULT, "reclaimPolicy": "Retain"})
+        (tmp_path / "config").write_text(CONFIG.replace("URL", there.url))
+        text = SINCE_8.replace("resources:", f"kubeconfig: {tmp_path}/config\n  resources:")
+        (file := tmp_path / "cluster.yml").write_text(text.replace(":9.1", f":{tag}"))
+        result = CliRunner().invoke(main, ["plan", str(file)], env={"SHARDWRIGHT_PASSWORD": CANARY})
+        assert result.exit_code == code, result.output
+        assert ("[engine-lacks-setting]" in result.stderr) == bool(code)
+
+
+@pytest.mark.parametrize(
+    ("deployed", "codes"), [("", ["engine-lacks-setting"]), ("dual-channel-replication-enabled yes", [])]
+)
+def test_a_pod_tells_the_version_of_its_image_for_a_new_setting(monkeypatch, deployed: str, codes: list[str]) -> None:
+    spec = environment(SINCE_8.replace(":9.1", ":latest")).spec
+    pod = PodState("cache-shard-1-0", "1", "shard-1", "n1", True, False, "", spec.kubernetes.image)
+    monkeypatch.setattr(PodStreams, "script", lambda *_: ["Server v=7.2.7 sha=00000000:0 malloc=libc bits=64"])
+    with api_server() as there:
+        errors = rejected_by_image(Api(there.login, "pods", VirtualClock()), spec, deployed, [pod])
+    assert [error.code for error in errors] == codes
 
 
 def test_clusters_of_one_name_in_two_namespaces_leave_each_other_their_nodes() -> None:

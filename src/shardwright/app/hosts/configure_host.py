@@ -18,7 +18,9 @@ from shardwright.platforms.hosts.changes.actions import ReloadManager, StartInst
 from shardwright.platforms.hosts.changes.plan import Change, Stage
 from shardwright.platforms.hosts.control.check_storage import check_mounted
 from shardwright.platforms.hosts.control.host_access import HostAccess, HostInspection
+from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.data_directories import instances_with_data
+from shardwright.platforms.hosts.state.preflight import unsupported_now
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
 from shardwright.server.restore_access import is_restoring
 
@@ -102,6 +104,10 @@ def apply_changes(
     """
     starts = any(isinstance(change.action, StartInstances) for change in found)
     writes = any(change.stage is Stage.FILES for change in found)
+    if writes:
+        # A busy package manager may not have told the version, and Ansible's roles may run without an installation.
+        for refusal in unsupported_now(subject(inspection.spec), access.spec, *inspection.blueprint_and_state):
+            raise refusal
     if starts or (writes and old_servers(*inspection.blueprint_and_state)):  # a takeover starts servers later
         # A disk may have been mounted since the first look.
         for error in access.missing_consents(inspection, session.request.allow):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ipaddress import ip_address
 
-from shardwright.engines import VersionRange, config_line, engine_of
+from shardwright.engines import Version, VersionRange, config_line, engine_of, table
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.process import Home
 from shardwright.model.servers import Servers
@@ -51,6 +51,9 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         file_quoting.refuse_control(value)
         return config_line(engine, versions, name, value)
 
+    # Until the version is known, the file must suit the oldest one that may come.
+    directives = table(engine.product, Version.parse(home.version) if home.version else versions.low)
+
     # A server that listens on all addresses gets the address to announce on its host.
     own_address = home.address if _is_ip(home.address) and not ip_address(home.address).is_unspecified else ""
     values: dict[str, object] = {
@@ -64,7 +67,7 @@ def server_configuration(spec: ClusterSpec, servers: Servers, home: Home) -> str
         "tls": tls_values(spec, home),
         "announce": home.announce or own_address,
         "hostname": home.hostname,
-        "zone": home.zone if engine.product == "valkey" else "",
+        "zone": home.zone if directives.get("availability-zone") else "",
         "port": home.ports["client"],
         "bus_port": home.ports.get("bus", 0),
         "bus_offset": spec.bus_offset,

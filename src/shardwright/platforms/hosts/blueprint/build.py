@@ -18,6 +18,7 @@ from shardwright.model.seat import Seat
 from shardwright.platforms.hosts.blueprint import service_files
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
+    BundleSource,
     Directory,
     EngineInstall,
     File,
@@ -46,6 +47,7 @@ def blueprint(
     *,
     selinux: bool = False,
     user_namespaces: bool = True,
+    version: str = "",
 ) -> Blueprint:
     """Everything that `host` needs for the processes of its seats.
 
@@ -57,6 +59,7 @@ def blueprint(
         certificates: for TLS; None without it.
         selinux: whether the host has SELinux. That changes the text of some files, but no path.
         user_namespaces: whether the host allows them. Otherwise, the units do without.
+        version: the version of the engine that is installed there; empty if none is, or if it is unknown.
 
     Raises:
         ValueError: the host is not in the spec, or the service manager is `AUTO`.
@@ -66,7 +69,9 @@ def blueprint(
     sentinels, servers = (_addresses(program, endpoints, processes) for program in ("sentinel", "server"))
     needs = server_of(processes).needs
     site = replace(_site(spec, host, engine, needs), sentinels=sentinels, servers=servers)
-    site = replace(site, selinux=selinux, user_namespaces=user_namespaces)
+    if not version and isinstance(engine.source, BundleSource):
+        version = engine.source.version
+    site = replace(site, selinux=selinux, user_namespaces=user_namespaces, version=version)
     kernel = _kernel(spec) if site.user else ()
     seats = {seat: at for seat, at in sorted(endpoints.items()) if seat.host == host}
     peers = {seat.name: (at.host, at.port) for seat, at in endpoints.items()}
@@ -163,6 +168,7 @@ def _running(
         dns_only=certificates is not None and site.host.name in (certificates.dns_only | certificates.public_only),
         peers=peers,
         zone=seat.zone,
+        version=site.version,
     )
     instance = Instance(
         seat=seat,

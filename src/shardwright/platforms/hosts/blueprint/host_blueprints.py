@@ -48,13 +48,13 @@ class HostBlueprints:
         self._spec = spec
         self._processes = processes
         self._certificates = certificates
-        self._made: dict[tuple[str, bool, bool], dict[ServiceManager, Blueprint]] = {}
+        self._made: dict[tuple[str, bool, bool, str], dict[ServiceManager, Blueprint]] = {}
 
     def of(
-        self, host: HostSpec, *, selinux: bool = False, user_namespaces: bool = True
+        self, host: HostSpec, *, selinux: bool = False, user_namespaces: bool = True, version: str = ""
     ) -> dict[ServiceManager, Blueprint]:
         """The blueprints of a host, by service manager."""
-        key = host.name, selinux, user_namespaces
+        key = host.name, selinux, user_namespaces, version
         if key not in self._made:
             self._made[key] = {
                 spec.service_manager: blueprint(
@@ -65,14 +65,23 @@ class HostBlueprints:
                     self._certificates,
                     selinux=selinux,
                     user_namespaces=user_namespaces,
+                    version=version,
                 )
                 for spec, engine in self._decided
             }
         return self._made[key]
 
     def fitting(self, host: HostSpec, state: HostState) -> Blueprint:
-        """The blueprint for the service manager that the host has, and for the way it is hardened."""
-        candidates = self.of(host, selinux=bool(state.selinux), user_namespaces=allows_user_namespaces(state))
+        """The blueprint for the service manager and the engine that the host has, and for the way it is hardened.
+
+        The files follow the installed engine, not the wanted one: that reads them if a server restarts now.
+        """
+        installed = state.installed_version(engine_of(self._spec.engine.product.value).product)
+        # Only the zone's line depends on the version. Other hosts are spared a second rendering.
+        version = str(installed) if installed is not None and host.zone else ""
+        candidates = self.of(
+            host, selinux=bool(state.selinux), user_namespaces=allows_user_namespaces(state), version=version
+        )
         return candidates.get(state.manager) or next(iter(candidates.values()))
 
     def configurations(self) -> dict[Seat, dict[str, str]]:

@@ -42,6 +42,7 @@ class HostValues:
         servers: all its servers, in the same form.
         selinux: whether the host has SELinux.
         user_namespaces: whether it allows them.
+        version: see `Home.version`.
     """
 
     spec: ClusterSpec
@@ -54,6 +55,7 @@ class HostValues:
     servers: tuple[str, ...] = ()
     selinux: bool = False
     user_namespaces: bool = True
+    version: str = ""
 
     @property
     def manager(self) -> ServiceManager:

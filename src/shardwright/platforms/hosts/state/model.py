@@ -8,6 +8,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
+from shardwright.engines import Version, identify_binary
+from shardwright.errors import ObservationError, SpecError
 from shardwright.model.signing_keys import SigningKeys
 from shardwright.platforms.hosts.firewall.state import FirewallState
 from shardwright.spec.model import ServiceManager
@@ -444,6 +446,14 @@ class HostState:
     def saved_in(self, directory: str) -> SavedData:
         """What a data directory says; nothing if it has no mark."""
         return next((saved for path, saved in self.saved_data if path == directory), SavedData())
+
+    def installed_version(self, product: str) -> Version | None:
+        """The version of the program that a service would start now; None if there is none of this product."""
+        try:
+            installed, version = identify_binary(self.engine)
+        except (ObservationError, SpecError):
+            return None
+        return version if installed == product else None
 
     def data_of(self, instance: str) -> DataState:
         """The files in the data directory of the instance with this name."""

@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import ip_address
 
-from shardwright.engines import Version, check_setting, engine_of, table
-from shardwright.engines.rules import check_rule, engine_rules
+from shardwright.engines import Version
 from shardwright.errors import ObservationError, PlanError, ShardwrightError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, PackageSource
@@ -45,6 +44,7 @@ from shardwright.platforms.hosts.state.unseen_parts import unseen_error
 from shardwright.platforms.hosts.storage.stale_mounts import stale_errors
 from shardwright.platforms.hosts.takeover import refusals as takeover
 from shardwright.platforms.hosts.takeover.old_servers import old_servers
+from shardwright.server.rejected_lines import rejected_lines, rejected_tls_fields
 from shardwright.server.restore_access import is_restoring
 from shardwright.spec.model import ClusterSpec, HostSpec, ServiceManager
 
@@ -337,23 +337,31 @@ def _services(who: str, blueprint: Blueprint, state: HostState) -> Iterator[Shar
 
 
 def unsupported(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
-    """An error for each setting and rule that the host's engine would reject; none if we don't know its version.
-
-    `cluster.yml` is checked against a range of versions, and passes if any of them has a setting. A server does not
-    start with one that it lacks, and a running server would fail only at its next start.
-    """
-    product, source = blueprint.engine.product, blueprint.engine.source
+    """An error for each line that the host's engine would reject after a deploy; none if we don't know its version."""
+    source = blueprint.engine.source
     coming = source.version if isinstance(source, BundleSource) else resources_of(blueprint, state).version
-    if not coming:
+    if coming:
+        yield from _rejected(who, spec, blueprint, state, Version.parse(coming))
+
+
+def unsupported_now(who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> Iterator[PlanError]:
+    """An error for each line that the installed engine rejects. It may not be the one that `unsupported` expected."""
+    version = state.installed_version(blueprint.engine.product)
+    if version is None:
         return
-    version = Version.parse(coming)
-    if not table(product, version).known:
-        return
-    lacks = f"{who}: {product} {version} does not accept"
-    for name, value in spec.settings:
-        for problem in check_setting(engine_of(product), version, name, value):
-            yield PlanError("engine-lacks-setting", f"{lacks} the setting {name} {value}", hint=problem.hint)
-    for user in spec.security.users:
-        for rule in engine_rules(product, user.rules, with_modules=bool(spec.modules)):
-            for problem in check_rule(product, version, rule):
-                yield PlanError("engine-lacks-command", f"{lacks} the rule {rule} of {user.name}", hint=problem.hint)
+    for error in _rejected(who, spec, blueprint, state, version):
+        if engine_fits(blueprint, state):
+            yield error
+        else:
+            hint = f"install the engine before its configuration:  shardwright deploy {ENVIRONMENT}  does both"
+            yield PlanError(error.code, error.message, hint=hint)
+
+
+def _rejected(
+    who: str, spec: ClusterSpec, blueprint: Blueprint, state: HostState, version: Version
+) -> Iterator[PlanError]:
+    program = f"{who}: {blueprint.engine.product} {version}"
+    yield from rejected_lines(spec, version, program)
+    # Running servers are asked which settings of TLS they know.
+    if not any(is_running(server, state, blueprint.manager) for server in blueprint.servers):
+        yield from rejected_tls_fields(spec, version, program)

@@ -55,6 +55,7 @@ from shardwright.platforms.kubernetes.control.records.reconciler_status import h
 from shardwright.platforms.kubernetes.control.rollout.added_fields import added_fields
 from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange, compare, rows_of, write
 from shardwright.platforms.kubernetes.control.rollout.coming_restarts import OLD_TEMPLATE, coming_restarts
+from shardwright.platforms.kubernetes.control.rollout.image_settings import rejected_by_image
 from shardwright.platforms.kubernetes.control.rollout.pod_memory import (
     memory_findings,
     pod_fork_findings,
@@ -541,6 +542,7 @@ class KubernetesPlatform:
     ) -> None:
         """Judge the change from the `files` that the ConfigMap has now to the `wanted` configuration."""
         before = files.get("server.conf", "")
+        refusals += rejected_by_image(self.api, self.spec, before, pods)
         # Turning TLS on or off always changes the ports. That is one reason, not two.
         with collected(refusals):
             refuse_other_encryption(before, wanted)

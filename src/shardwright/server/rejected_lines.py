@@ -1,0 +1,48 @@
+"""Finds what one version of an engine would reject of a `cluster.yml`. For hosts and pods. Pure.
+
+`cluster.yml` is checked against a range of versions, and passes if any of them has a setting. A server does not start
+with a line that it lacks, and a running server would fail only at its next start. What the tables leave open passes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from shardwright.engines import Version, check_setting, engine_of, table
+from shardwright.engines.directives import is_newer_than_known
+from shardwright.engines.rules import check_rule, engine_rules
+from shardwright.engines.settings import UNCHECKED
+from shardwright.errors import PlanError
+from shardwright.spec.model import ClusterSpec
+
+
+def rejected_lines(spec: ClusterSpec, version: Version, who: str) -> Iterator[PlanError]:
+    """An error for each setting and each user's rule that this version rejects. `who` names the server's program."""
+    product = engine_of(spec.engine.product.value).product
+    if is_newer_than_known(product, version):
+        return
+    for name, value in spec.settings:
+        for problem in check_setting(engine_of(product), version, name, value):
+            if problem.code != UNCHECKED:
+                text = f"{who} does not accept the setting {name} {value}"
+                yield PlanError("engine-lacks-setting", text, hint=problem.hint)
+    for user in spec.security.users:
+        for rule in engine_rules(product, user.rules, with_modules=bool(spec.modules)):
+            for problem in check_rule(product, version, rule):
+                text = f"{who} does not accept the rule {rule} of {user.name}"
+                yield PlanError("engine-lacks-command", text, hint=problem.hint)
+
+
+def rejected_tls_fields(spec: ClusterSpec, version: Version, who: str) -> Iterator[PlanError]:
+    """An error for each field of `tls` whose directive this version lacks. To leave it out would weaken the logins."""
+    directives = table(engine_of(spec.engine.product.value).product, version)
+    if spec.tls is None or not directives.known:
+        return
+    fields = (
+        ("certificate_users", spec.tls.certificate_users, "tls-auth-clients-user"),
+        ("peer_name", spec.tls.peer_name, "tls-expected-peer-name"),
+    )
+    for field, value, name in fields:
+        if value and directives.get(name) is None:
+            text = f"{who} does not accept {name}, which tls.{field} needs"
+            yield PlanError("tls-unsupported", text, hint=f"remove tls.{field}, or deploy an engine that has {name}")
