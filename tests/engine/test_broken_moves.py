@@ -20,6 +20,7 @@ from shardwright.adapters.clock import RealClock
 from shardwright.errors import ServersSilent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command
+from shardwright.modes.replication.held_servers import COPY_DELAY, FOR_EVER
 
 pytestmark = pytest.mark.engine
 by_key = releases("redis-7.0", long=("valkey-8.1", "redis-8.0", "redis-8.8"))
@@ -60,6 +61,8 @@ def replace_by_an_empty_one(made: Lab, dead: Server) -> None:
 
     wait_for(lambda: all(map(has_failed, others)), "all know that it has failed")
     (dead.directory / "nodes.conf").unlink()
+    # The guard holds every server that starts without slots. Otherwise a replica copies it within a second.
+    dead.settings = {**dead.settings, COPY_DELAY: FOR_EVER}
     dead.start()
 
 
@@ -94,6 +97,9 @@ def test_the_first_keys_of_a_new_shard_outlive_its_primary(tmp_path: Path, binar
             made.converge(transport=striking, pace=10)
         assert striking.victim is not None
         replace_by_an_empty_one(made, striking.victim)
+        if made.topology.product == "redis":
+            empty = made[made.servers.index(striking.victim)]
+            wait_for(lambda: empty.info("replication")["connected_slaves"], "the replica asks it for a copy")
         assert promote_newest(made.topology, made.transport, RealClock()) or made.topology.product == "valkey"
         made.converge()
         assert_proved_once_calm(made)
