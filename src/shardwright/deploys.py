@@ -1,5 +1,6 @@
 """What deploy scripts import: one function for each verb. Stable. Needs pyinfra. See docs/pyinfra.md."""
 
+from shardwright.frontends.pyinfra.host_keys import check_host_keys
 from shardwright.frontends.pyinfra.verbs import (
     Result,
     backup,
@@ -33,3 +34,6 @@ __all__ = [
     "stop",
     "verify",
 ]
+
+# pyinfra has logged in already, and the script may send secrets, or fail, before it calls one of these functions.
+check_host_keys()

@@ -1,5 +1,6 @@
 """What inventories of users import: ``from shardwright.inventory import load_inventory``. Stable. Needs pyinfra."""
 
+from shardwright.frontends.pyinfra.host_keys import check_host_keys
 from shardwright.frontends.pyinfra.inventory import load_inventory, refuse_others
 
-__all__ = ["load_inventory", "refuse_others"]
+__all__ = ["check_host_keys", "load_inventory", "refuse_others"]

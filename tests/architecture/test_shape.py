@@ -27,7 +27,13 @@ DOORS = {
     "pyinfra": ["shardwright/frontends/pyinfra/"],
     "pyinfra_cli": [],
     "gevent": ["shardwright/frontends/pyinfra/"],
-    "paramiko": ["shardwright/frontends/pyinfra/", "shardwright/adapters/ssh.py", "shardwright/adapters/ssh_login.py"],
+    "paramiko": [
+        "shardwright/frontends/pyinfra/",
+        "shardwright/adapters/host_certificate.py",
+        "shardwright/adapters/host_keys.py",
+        "shardwright/adapters/ssh.py",
+        "shardwright/adapters/ssh_login.py",
+    ],
     "redis": ["shardwright/adapters/resp.py"],
     "kubernetes": ["shardwright/platforms/kubernetes/control/client/kubeconfig_loader.py"],
     "websocket": ["shardwright/platforms/kubernetes/control/client/port_forward.py"],
@@ -54,9 +60,10 @@ WRITERS = ("shardwright/report/ledger.py", "shardwright/report/files.py", "shard
 WRITERS += ("shardwright/report/closed_pipe.py", "shardwright/platforms/hosts/bundle/")
 # They read the files and run the password commands that a spec names, and ask git whether a password is tracked.
 READERS = ("shardwright/spec/checks/security.py", "shardwright/spec/local_files/password_command.py")
-# The clock itself, and the process that holds a play's lock. Neither runs in virtual time.
+# The clock itself, the lock of known_hosts, and the process that holds a play's lock. None runs in virtual time.
 SLEEPERS = {
     "shardwright/adapters/clock.py",
+    "shardwright/adapters/known_hosts.py",
     "shardwright/frontends/ansible/play_lock.py",
 }
 

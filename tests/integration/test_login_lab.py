@@ -190,7 +190,7 @@ def test_verbs_and_pyinfra_log_in_as_ssh_does(site):
     [
         ("unknown", "host-key-unknown", "no ssh host key"),
         ("changed", "host-key-changed", "SHA256:"),
-        ("revoked", "host-key-unknown", "no ssh host key"),
+        ("revoked", "host-key-unknown", "is @revoked in"),
         ("wrong-key", "ssh-refused", "Authentication failed"),
         ("behind-new-gate", "host-key-unknown", "its jump host unknown"),
         ("behind-lost-gate", "host-unreachable", "jump host 10."),

@@ -1,21 +1,18 @@
-"""What ssh would do for a host: the user's ssh configuration and known_hosts, under the `ssh` fields of the spec.
+"""What ssh would do for a host: the user's ssh configuration, under the `ssh` fields of the spec.
 
 The ssh program evaluates the configuration (`ssh -G`), because only it knows all of `Match`, `Include` and its tokens.
 """
 
 from __future__ import annotations
 
-import base64
-import binascii
 import getpass
 import glob
-import hmac
 import os
 import pwd
 import re
 import shlex
 import subprocess
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -111,7 +108,18 @@ def resolve(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Login:
         return os.path.expanduser(os.path.expandvars(expanded(text)))
 
     def paths(option: str, default: str) -> tuple[str, ...]:
-        return tuple(map(path, re.split(r" +(?=[/~%])", one(option) or default)))
+        files = []
+        for text in re.split(r'"? +"?(?=[/~%])', one(option) or default):
+            file = path(text.strip('"'))
+            # ssh prints the list without quotes, so a blank may be part of a name, or come before a relative one.
+            is_list = not os.path.exists(file) and any(map(os.path.isfile, file.split()))
+            files += file.split() if is_list else [file]
+        return tuple(files)
+
+    user_files = paths("userknownhostsfile", "~/.ssh/known_hosts ~/.ssh/known_hosts2")
+    # For its default, ssh ignores $HOME. A job with a home of its own has its keys there.
+    if user_files == (_file_of_ssh("known_hosts"), _file_of_ssh("known_hosts2")):
+        user_files = tuple(dict.fromkeys((path("~/.ssh/known_hosts"), *user_files)))
 
     identities = options.get("identityfile", [])
     named = [] if set(identities) >= _DEFAULT_KEYS else [path(key) for key in identities]
@@ -125,10 +133,8 @@ def resolve(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Login:
         only_keys=one("identitiesonly") == "yes",
         certificate=path(one("certificatefile")),
         agent=None if agent == "SSH_AUTH_SOCK" else path(one("identityagent")),
-        known_hosts=(ssh.known_hosts,)
-        if ssh.known_hosts
-        else paths("userknownhostsfile", "~/.ssh/known_hosts ~/.ssh/known_hosts2"),
-        system_known_hosts=paths("globalknownhostsfile", f"{SYSTEM}/ssh_known_hosts"),
+        known_hosts=(ssh.known_hosts,) if ssh.known_hosts else user_files,
+        system_known_hosts=paths("globalknownhostsfile", f"{SYSTEM}/ssh_known_hosts {SYSTEM}/ssh_known_hosts2"),
         key_alias=one("hostkeyalias"),
         accepts_new=one("stricthostkeychecking") in ("accept-new", "false", "no", "off"),
         proxy_jump=expanded(one("proxyjump")),
@@ -147,7 +153,7 @@ def _options(name: str, ssh: Ssh, parse: Callable[[str, str], Options]) -> Optio
     if not exists and not _system_matters():
         return {}
     words = ["ssh", "-G"]
-    words += ["-F", file] if exists and file != _file_of_ssh() else []
+    words += ["-F", file] if exists and file != _file_of_ssh("config") else []
     words += ["-l", ssh.user] if ssh.user else []
     words += ["-p", str(ssh.port)] if ssh.port else []
     try:
@@ -179,10 +185,10 @@ def lines_of(file: Path, parents: tuple[Path, ...] = ()) -> Iterator[str]:
                     yield from lines_of(included, (*parents, file))
 
 
-def _file_of_ssh() -> str:
-    """The file that ssh reads by itself, before that of the system. Unlike pyinfra, it ignores $HOME."""
+def _file_of_ssh(name: str) -> str:
+    """The user's file that ssh reads by itself. Unlike pyinfra, it ignores $HOME."""
     with suppress(KeyError):
-        return f"{pwd.getpwuid(os.getuid()).pw_dir}/.ssh/config"
+        return f"{pwd.getpwuid(os.getuid()).pw_dir}/.ssh/{name}"
     return ""
 
 
@@ -205,55 +211,3 @@ def proxy_command(login: Login, config: str | None) -> str:
     earlier, _, last = login.proxy_jump.rpartition(",")
     words = ["ssh", *(["-F", config] if config else []), *(["-J", earlier] if earlier else [])]
     return shlex.join([*words, "-W", "[%h]:%p", f"ssh://{last.removeprefix('ssh://')}"])
-
-
-def host_keys(login: Login) -> list[str] | None:
-    """The known keys of the host, each as ``TYPE BASE64``, without revoked ones; None if the host is not listed.
-
-    Like ssh, it skips damaged lines.
-    """
-    name = (login.key_alias or login.key_name).lower()
-    keys: list[str] = []
-    revoked: set[str] = set()
-    for marker, patterns, key in _entries((*login.known_hosts, *login.system_known_hosts)):
-        if marker == "@revoked":
-            revoked.add(key)
-        elif not marker and _matches(patterns, name) and _is_key(key):
-            keys.append(key)
-    return [key for key in keys if key not in revoked] if keys else None
-
-
-def _entries(files: Iterable[str]) -> Iterator[tuple[str, str, str]]:
-    for file in files:
-        for line in _text(file).splitlines():
-            fields = line.split()
-            marker = fields.pop(0) if line.lstrip().startswith("@") else ""
-            if len(fields) >= 3 and not fields[0].startswith("#"):
-                yield marker, fields[0], f"{fields[1]} {fields[2]}"
-
-
-def _matches(patterns: str, name: str) -> bool:
-    if patterns.startswith("|1|"):
-        salt, _, digest = patterns.removeprefix("|1|").partition("|")
-        return hmac.digest(_decoded(salt), name.encode(), "sha1") == _decoded(digest)
-    found = [pattern for pattern in patterns.lower().split(",") if _fits(pattern.removeprefix("!"), name)]
-    return bool(found) and not any(pattern.startswith("!") for pattern in found)
-
-
-def _fits(pattern: str, name: str) -> bool:
-    if "*" not in pattern and "?" not in pattern:
-        return pattern == name
-    return re.fullmatch(re.escape(pattern).replace(r"\*", ".*").replace(r"\?", "."), name) is not None
-
-
-def _is_key(key: str) -> bool:
-    """Whether the encoded key starts with the name of its type."""
-    kind, _, encoded = key.partition(" ")
-    return _decoded(encoded)[4:].startswith(kind.encode())
-
-
-def _decoded(text: str) -> bytes:
-    try:
-        return base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
-        return b""

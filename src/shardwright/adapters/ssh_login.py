@@ -1,15 +1,14 @@
 """The ssh login: paramiko, set up to behave as the ssh program does.
 
 `log_in` is for verbs that run without pyinfra, and for jump hosts. `login_data` gives the same arguments to pyinfra's
-connector, as host data: a configuration and a known_hosts file for just this host, and our route to it. That avoids
+connector, as host data: a configuration for just this host, and our route to it. That avoids
 these faults of pyinfra 3.10 and paramiko:
 
 - `ProxyJump none` names a host, and `ProxyCommand none` crashes.
 - An unknown jump host is a question on the terminal. Its `Port 22`, and its own proxy, are misread.
 - A `ProxyCommand` runs without a shell. If it fails, its message is lost, and the client spins until its time limit.
-- Only the first `IdentityFile` is tried. `IdentitiesOnly` and `HostKeyAlias` are ignored.
+- Only the first `IdentityFile` is tried. `IdentitiesOnly` is ignored.
 - Parallel logins reset each other's `IdentityAgent`.
-- known_hosts ends at the first damaged or `@` line, has no wildcards, and new keys may be appended to its last line.
 """
 
 from __future__ import annotations
@@ -33,12 +32,13 @@ from typing import Any, NamedTuple
 
 import paramiko
 from paramiko.agent import AgentSSH
-from paramiko.hostkeys import HostKeyEntry
 from paramiko.pkey import UnknownKeyType
 
 from shardwright.adapters import ssh_config
+from shardwright.adapters.host_keys import HostKeys
 from shardwright.adapters.ssh import keep_alive
 from shardwright.adapters.ssh_config import Login, Options
+from shardwright.model.host_key import KeyRejected
 from shardwright.spec.local_files.file_access import is_readable_file
 from shardwright.spec.local_files.ssh_key import has_passphrase
 from shardwright.spec.model import HostSpec, Ssh
@@ -51,8 +51,9 @@ RETRIES = 2
 MOST_HOPS = 8
 _JUMP_LOGINS = threading.BoundedSemaphore(8)
 """By default, sshd drops connections while ten others have not logged in yet (`MaxStartups`)."""
-_JUMP_FAILURES: dict[tuple[_Target, ...], tuple[float, str]] = {}
-_FILES = threading.Lock()
+_JUMP_FAILURES: dict[tuple[_Target, ...], tuple[float, OSError]] = {}
+_WRITTEN: dict[str, Login] = {}
+"""The login behind each configuration that `login_data` has written."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +96,21 @@ def log_in(host: HostSpec) -> paramiko.Transport:
     return _connect(_target(host))
 
 
+def login_to(name: str, ssh: Ssh) -> Login:
+    """What ssh would do for a host of pyinfra, whose data may come from `login_data`.
+
+    Raises:
+        OSError: the ssh configuration can't be read.
+    """
+    login = _WRITTEN.get(ssh.config or "")
+    if login is None:
+        return _resolve(_Target(name, ssh))
+    # pyinfra's command line can override our data.
+    if ssh.known_hosts and ssh.known_hosts != login.known_hosts[0]:
+        return replace(login, known_hosts=(ssh.known_hosts,))
+    return login
+
+
 def _target(host: HostSpec) -> _Target:
     route = tuple(_Target(name, ssh, depth=1) for name, ssh in jump_hosts(host)) if host.ssh.jump else None
     return _Target(host.connect or host.address, host.ssh, route)
@@ -115,15 +131,17 @@ def parsed_config(file: str, name: str) -> Options:
 
 def _connect(target: _Target) -> paramiko.Transport:
     login, client = _resolve(target), paramiko.SSHClient()
-    client.set_missing_host_key_policy(_KnownHosts(login, accepts_new=_accepts_new(target, login)))
-    # paramiko asks the host for the type of key that it knows, and raises an error with both keys if they differ.
-    for line in _host_keys(login) or ():
-        with suppress(paramiko.SSHException, ValueError):
-            if (entry := HostKeyEntry.from_line(f"{login.key_name} {line}")) and entry.key:
-                known = client.get_host_keys()
-                if entry.key.get_name() not in known.get(login.key_name, {}):
-                    known.add(login.key_name, entry.key.get_name(), entry.key)
+    keys = HostKeys(login)
+    client.set_missing_host_key_policy(_Check(keys, accepts_new=_accepts_new(target, login)))
     arguments = {"timeout": CONNECT_SECONDS, **_client_arguments(target, login), "auth_strategy": _KeyLogin(login)}
+    new_transport = arguments.pop("transport_factory", paramiko.Transport)
+
+    def asking_transport(stream: Any, **options: Any) -> paramiko.Transport:
+        transport: paramiko.Transport = new_transport(stream, **options)
+        keys.ask_for_known_types(transport)
+        return transport
+
+    arguments["transport_factory"] = asking_transport
     with ExitStack() as on_failure:
         on_failure.callback(client.close)
         try:
@@ -139,30 +157,18 @@ def _connect(target: _Target) -> paramiko.Transport:
     return transport
 
 
-class _KnownHosts(paramiko.MissingHostKeyPolicy):
-    """Refuses a host without a known key, or adds its key to the user's file."""
+class _Check(paramiko.MissingHostKeyPolicy):
+    """Judges each key, since the client knows none."""
 
-    def __init__(self, login: Login, *, accepts_new: bool) -> None:
-        self._login, self._accepts_new = login, accepts_new
+    def __init__(self, keys: HostKeys, *, accepts_new: bool) -> None:
+        self._keys, self._accepts_new = keys, accepts_new
 
     def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:  # noqa: ARG002
-        line = f"{key.get_name()} {key.get_base64()}"
-        known = _host_keys(self._login)
-        # A parallel login may have added it.
-        if known is not None and line in known:
+        if self._keys.knows(key):
             return
-        # A host whose keys are all revoked is not a new one.
-        if known is not None or not self._accepts_new:
-            raise paramiko.SSHException(f"No host key for {hostname} found in known_hosts")
-        _append(Path(self._login.known_hosts[0]), f"{self._login.key_alias or hostname} {line}\n")
-
-
-def _host_keys(login: Login) -> list[str] | None:
-    keys = ssh_config.host_keys(login)
-    # pyinfra saves a new key under the host's name, even if it has an alias.
-    if keys is None and login.key_alias:
-        return ssh_config.host_keys(replace(login, key_alias=""))
-    return keys
+        if not self._accepts_new:
+            raise self._keys.unknown(key)
+        self._keys.save(key)
 
 
 def _accepts_new(target: _Target, login: Login) -> bool:
@@ -170,17 +176,20 @@ def _accepts_new(target: _Target, login: Login) -> bool:
 
 
 def _data(target: _Target, login: Login, directory: Path) -> dict[str, Any]:
-    """The host data that points pyinfra to our files, which are written into `directory`."""
+    """The host data that points pyinfra to our configuration, which is written into `directory`."""
     options = {"HostName": login.hostname, "Port": login.port, "User": login.user}
     options |= {"IdentityFile": next(iter(_key_files(login)), None), "CertificateFile": login.certificate}
+    # For pyinfra's rsync operation, which gives the ssh program only one known_hosts file.
+    all_files = '" "'.join((*login.known_hosts, *login.system_known_hosts))
+    options |= {"GlobalKnownHostsFile": all_files, "HostKeyAlias": login.key_alias}
     config = directory / "config"
     config.write_text("".join(f'{name} "{value}"\n' for name, value in options.items() if value), encoding="utf-8")
-    known_hosts, strictness = _known_hosts(login, directory, accepts_new=_accepts_new(target, login))
+    _WRITTEN[str(config)] = login
     return {
         "ssh_hostname": login.name,
         "ssh_config_file": str(config),
-        "ssh_known_hosts_file": known_hosts,
-        "ssh_strict_host_key_checking": strictness,
+        "ssh_known_hosts_file": login.known_hosts[0],
+        "ssh_strict_host_key_checking": "accept-new" if _accepts_new(target, login) else "yes",
         "ssh_paramiko_connect_kwargs": _client_arguments(target, login),
     }
 
@@ -212,29 +221,6 @@ def _client_arguments(target: _Target, login: Login) -> dict[str, Any]:
 def _key_files(login: Login) -> list[str]:
     """The keys that work without an agent. pyinfra would ask for the passphrase of the others."""
     return [key for key in login.keys if not key.endswith(".pub") and not has_passphrase(key)]
-
-
-def _known_hosts(login: Login, directory: Path, *, accepts_new: bool) -> tuple[str, str]:
-    """The file for the client, and its `StrictHostKeyChecking`."""
-    keys = ssh_config.host_keys(login)
-    if keys is not None:
-        file = directory / "known_hosts"
-        file.write_text("".join(f"{login.key_name} {key}\n" for key in keys), encoding="utf-8")
-        return str(file), "yes"
-    file = Path(login.known_hosts[0])
-    if not accepts_new:
-        return str(file) if os.access(file, os.R_OK) else os.devnull, "yes"
-    _append(file, "")
-    return str(file), "accept-new"
-
-
-def _append(file: Path, text: str) -> None:
-    """Add to a known_hosts file, on a new line."""
-    file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with _FILES, file.open("ab+") as lines:
-        lines.seek(max(0, lines.seek(0, os.SEEK_END) - 1))
-        line_end = b"" if lines.read() in (b"", b"\n") else b"\n"
-        lines.write(line_end + text.encode())
 
 
 @cache
@@ -372,6 +358,9 @@ def _through_jump_hosts(route: tuple[_Target, ...], login: Login) -> _Route:
             jump = _connect(replace(last, route=nearer or None))
         except _JumpFailed:  # an earlier jump host has failed, and the error names it
             raise
+        except KeyRejected as error:
+            error.jump = error.jump or last.name
+            raise
         except OSError as error:
             raise _JumpFailed(f"jump host {last.name}: {error}") from None
     try:
@@ -392,13 +381,13 @@ def _turn(route: tuple[_Target, ...]) -> Iterator[None]:
         return
     since = time.monotonic()
     with _JUMP_LOGINS:
-        failed, words = _JUMP_FAILURES.get(route, (0.0, ""))
-        if failed > since:
-            raise _JumpFailed(words)
+        failed, failure = _JUMP_FAILURES.get(route, (0.0, None))
+        if failure is not None and failed > since:
+            raise failure
         try:
             yield
         except OSError as error:
-            _JUMP_FAILURES[route] = time.monotonic(), str(error)
+            _JUMP_FAILURES[route] = time.monotonic(), error
             raise
 
 

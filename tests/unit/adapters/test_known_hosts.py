@@ -1,5 +1,6 @@
-"""The user's known_hosts and ssh configuration, read as OpenSSH's programs read them. Logins: test_login_lab.py."""
+"""The user's known_hosts and ssh configuration, read as OpenSSH's programs read them. Logins: test_host_keys_lab.py."""
 
+import base64
 import shutil
 import subprocess
 
@@ -7,6 +8,8 @@ import paramiko
 import pytest
 
 from shardwright.adapters import ssh_config, ssh_login
+from shardwright.adapters.host_certificate import read_certificate
+from shardwright.adapters.known_hosts import line_for, read_entries, take_back
 from shardwright.spec.model import Ssh
 from shardwright.spec.values.jump_host import hops
 
@@ -41,8 +44,49 @@ def test_the_keys_of_a_host_are_those_that_ssh_keygen_finds(tmp_path, hashed):
         words = ["ssh-keygen", "-F", host.key_name, "-f", file]
         lines = subprocess.run(words, capture_output=True, text=True, check=False).stdout.splitlines()
         found.append([" ".join(line.split()[1:3]) for line in lines if line[0] not in "#@"])
-        assert (ssh_config.host_keys(host) or []) == found[-1], name
+        entries = [entry for entry in read_entries([str(file)]) if not entry.marker and entry.matches(host.key_name)]
+        assert [line_for("", entry.key).strip() for entry in entries] == found[-1], name
     assert found == [[KEYS[1]], [], [KEYS[2]], [], [KEYS[3]]]
+
+
+@pytest.mark.skipif(not shutil.which("ssh-keygen"), reason="needs ssh-keygen")
+@pytest.mark.parametrize("kind", ["ed25519", "ecdsa", "rsa"])
+def test_a_certificate_with_a_damaged_byte_vouches_for_nothing(tmp_path, kind):
+    key = tmp_path / "key"
+    subprocess.run(["ssh-keygen", "-q", "-t", kind, "-N", "", "-f", key], check=True)
+    subprocess.run(["ssh-keygen", "-q", "-s", key, "-h", "-I", "id", "-n", "cache-1", f"{key}.pub"], check=True)
+    blob = base64.b64decode((tmp_path / "key-cert.pub").read_text().split()[1])
+    whole = read_certificate(blob)
+    assert whole.fault("cache-1", now=1) == ""
+    for place in (*range(len(whole.signed_part)), len(blob) - 1):
+        damaged = read_certificate(blob[:place] + bytes([blob[place] ^ 1]) + blob[place + 1 :])
+        assert damaged is None or damaged.fault("cache-1", now=1), place
+
+
+def test_only_the_appended_line_is_taken_back(tmp_path):
+    line = f"cache-1 {KEYS[0]}\n"
+    before = line.encode() + b"# caf\xe9\r\n"
+    later = f"cache-2 {KEYS[1]}\n".encode()
+    (tmp_path / "real").write_bytes(before + line.encode() + later)
+    (tmp_path / "link").symlink_to("real")
+    take_back(str(tmp_path / "link"), line)
+    assert (tmp_path / "real").read_bytes() == before + later
+
+
+def test_a_job_with_its_own_home_and_configuration_uses_the_keys_there(tmp_path, monkeypatch):
+    (tmp_path / ".ssh").mkdir()
+    (tmp_path / ".ssh/config").write_text("User ann\n")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    assert login("cache-1").known_hosts[0] == str(tmp_path / ".ssh/known_hosts")
+
+
+def test_several_files_may_be_relative_or_have_blanks(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    files = ("first", "second", str(tmp_path / "with a blank"))
+    for file in files:
+        (tmp_path / file).touch()
+    (tmp_path / "config").write_text('UserKnownHostsFile {} {} "{}"\n'.format(*files))
+    assert login("cache-1", config="config").known_hosts == files
 
 
 def test_without_the_ssh_program_the_configuration_still_counts(tmp_path, monkeypatch):

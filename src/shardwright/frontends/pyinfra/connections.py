@@ -18,6 +18,7 @@ from pyinfra.api.host import Host
 from shardwright.app.hosts.hosts_over_ssh import keep_alive, login_data
 from shardwright.errors import ObservationError
 from shardwright.frontends.pyinfra import internals
+from shardwright.frontends.pyinfra.host_keys import check_host_keys, compare_with_spec
 from shardwright.model.endpoint import Endpoint
 from shardwright.model.secret import Secret
 from shardwright.platforms.hosts.bootstrap import COMMAND
@@ -35,7 +36,10 @@ def ssh_data(host: HostSpec) -> dict[str, Any]:
     Raises:
         ObservationError: the ssh configuration can't be read.
     """
-    return {} if host.connect == "@local" else login_data(host)
+    if host.connect == "@local":
+        return {}
+    check_host_keys()
+    return login_data(host)
 
 
 class PyinfraConnections(SshConnections):
@@ -49,6 +53,7 @@ class PyinfraConnections(SshConnections):
 
     def __init__(self, hosts: Mapping[str, Host], arguments: Mapping[str, Mapping[str, Any]]) -> None:
         super().__init__()
+        check_host_keys()
         self._hosts, self._arguments = hosts, arguments
         self._replaced: list[object] = []
         """Clients whose connections are still in use, though their connectors have newer ones."""
@@ -114,6 +119,7 @@ class PyinfraConnections(SshConnections):
         if transport is None or not transport.is_authenticated():
             return None
         if transport is not self._current.get(host.name):
+            compare_with_spec(host, target)
             keep_alive(transport)
             self._current[host.name] = transport
         return transport

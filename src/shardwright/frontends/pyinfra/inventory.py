@@ -34,6 +34,7 @@ from shardwright.frontends.outcome_text import show_error
 from shardwright.frontends.pyinfra import internals
 from shardwright.frontends.pyinfra.command_line import CommandLine, command_line, spelling
 from shardwright.frontends.pyinfra.connections import PyinfraConnections, ssh_data
+from shardwright.frontends.pyinfra.host_keys import check_host_keys, misread_known_hosts
 from shardwright.frontends.pyinfra.members import find_spec, is_left_out, load_cluster
 from shardwright.model.run import Command
 from shardwright.parallel import run_parallel
@@ -73,6 +74,7 @@ def load_inventory(inventory_file: str, *, nodes: bool = False) -> dict[str, Hos
         inventory_file: a file beside the `cluster.yml`; or the spec itself, if its name ends with .yml or .yaml.
         nodes: on Kubernetes, whether the group has `kubernetes.nodes`. Otherwise it has only this machine.
     """
+    check_host_keys()
     path = Path(inventory_file)
     try:
         line = command_line()
@@ -179,7 +181,7 @@ def login_errors(
             HostShell(connections).read(spec, "true", seconds=30)
         except ShardwrightError as error:
             return _misread_configuration(spec, error) or error
-        return None
+        return misread_known_hosts(hosts[spec])
 
     never_connected = [spec for spec, host in hosts.items() if host not in state.activated_hosts]
     reasons = zip(never_connected, run_parallel(reason, never_connected), strict=True)

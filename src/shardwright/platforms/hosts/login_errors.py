@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from shardwright.errors import ObservationError
+from shardwright.model.host_key import KeyFault, KeyRejected
 from shardwright.platforms.hosts.script_errors import host_error
 from shardwright.spec.local_files.file_access import ACCESS_HINT, denial
 from shardwright.spec.local_files.ssh_key import has_passphrase
@@ -17,6 +17,12 @@ _REFUSED = re.compile(r"Permission denied \(|[Aa]uthentication|key file is encry
 _MISREAD = re.compile(r"not a valid \w+ private key file|encountered \w+ key, expected \w+ key|Invalid key")
 """paramiko reports its last try, which may be to read a refused key as one of another type."""
 _JUMP = re.compile(r"jump host (\S+): ")
+_CHANGED_HINT = (
+    "find out why: the host was reinstalled, or another machine pretends to be it; only then replace its key there"
+)
+_REVOKED_HINT = (
+    "the key may be stolen: find out which machine answers there, and give the host a new key or certificate"
+)
 _SHOWN = 400
 """Characters at the end of the words that an error quotes."""
 
@@ -33,7 +39,10 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
     said, key = quoted(words), host.ssh.key
     jump = _JUMP.search(words)
     if _CHANGED.search(words):
-        return host_key_changed(host, jump=jump[1] if jump else "")
+        return _changed_key(host, jump=jump[1] if jump else "")
+    if "REVOKED HOST KEY" in words:
+        text = f"an ssh host key on the way to it is @revoked in {_known_hosts(host)}{_or_configured(host)}"
+        return host_error("host-key-unknown", host, text, hint=_REVOKED_HINT)
     # If the client has failed on a file of this machine, the usual hints about the host would mislead.
     for file in (host.ssh.config, host.ssh.known_hosts, key):
         if file and file in words and (reason := denial(file)):
@@ -45,7 +54,7 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
             "host-key-unknown",
             host,
             f"no ssh host key for {whose} in {known_hosts}{_or_configured(host)}",
-            hint=f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints",
+            hint=_new_key_hint(known_hosts),
         )
     if not _REFUSED.search(words):
         hint = "check that the host is up and that ssh reaches it from here; then run again"
@@ -62,13 +71,31 @@ def login_error(host: HostSpec, words: str, *, login: str = "ssh.user and ssh.ke
 
 
 def failed_login(host: HostSpec, error: BaseException) -> ObservationError:
-    """`login_error` for an exception of paramiko or pyinfra, with the fingerprints of a changed host key."""
-    cause: Any = error
+    """`login_error` for an exception of paramiko or pyinfra."""
+    cause: BaseException | None = error
     while cause is not None:
-        if hasattr(cause, "expected_key"):
-            return host_key_changed(host, found=cause.key.fingerprint, known=cause.expected_key.fingerprint)
+        if isinstance(cause, KeyRejected):
+            return _rejected_key(host, cause)
         cause = cause.__cause__ if cause.__suppress_context__ else cause.__context__
     return login_error(host, str(error))
+
+
+def _rejected_key(host: HostSpec, error: KeyRejected) -> ObservationError:
+    text = f"its jump host {error.jump}: {error}" if error.jump else str(error)
+    if error.fault is KeyFault.CHANGED:
+        return host_error("host-key-changed", host, text, hint=_CHANGED_HINT)
+    if error.fault is KeyFault.REVOKED:
+        return host_error("host-key-unknown", host, text, hint=_REVOKED_HINT)
+    if reason := denial(error.file):
+        return host_error("host-key-unknown", host, f"{text}; the login needs {reason}", hint=ACCESS_HINT)
+    hint = _new_key_hint(error.file)
+    if error.fault is KeyFault.UNCERTIFIED:
+        hint = f"give it a valid certificate, or connect by a name that its certificate has; or {hint}"
+    return host_error("host-key-unknown", host, text, hint=hint)
+
+
+def _new_key_hint(known_hosts: str) -> str:
+    return f"get its key from a trusted place, or: ssh-keyscan HOST >> {known_hosts}, after comparing fingerprints"
 
 
 def quoted(words: str) -> str:
@@ -76,15 +103,13 @@ def quoted(words: str) -> str:
     return " ".join(words.split())[-_SHOWN:]
 
 
-def host_key_changed(host: HostSpec, *, found: str = "", known: str = "", jump: str = "") -> ObservationError:
-    """The error for a host with another key than the known one. `found` and `known` are their fingerprints, if any."""
-    keys = f" (found {found}, expected {known})" if found else ""
+def _changed_key(host: HostSpec, *, jump: str) -> ObservationError:
     whose = f"the ssh host key of its jump host {jump}" if jump else "its ssh host key"
     return host_error(
         "host-key-changed",
         host,
-        f"{whose} is not the one in {_known_hosts(host)}{_or_configured(host)}{keys}",
-        hint="find out why: the host was reinstalled, or another machine pretends to be it; only then replace its key there",
+        f"{whose} is not the one in {_known_hosts(host)}{_or_configured(host)}",
+        hint=_CHANGED_HINT,
     )
 
 
