@@ -43,10 +43,13 @@ def block(count: int = SIZE, starts: Sequence[int] = _STARTS) -> Iterator[range]
 
 @contextmanager
 def fixed_ports(ports: Iterable[int]) -> Iterator[None]:
-    """For a test that can't choose its ports: waits until no other test has reserved them."""
+    """For a test that can't choose its ports: waits until no other test has reserved one of them.
+
+    They must lie outside of the blocks. Each is reserved by itself, so tests on neighbouring ports don't wait.
+    """
     with ExitStack() as reservations:
-        for start in sorted({port - port % SIZE for port in ports}):
-            wait_for(partial(_reserve, start, reservations), f"no other test has the ports from {start} on", 500)
+        for port in sorted(set(ports)):
+            wait_for(partial(_reserve, port, reservations), f"no other test has the port {port}", 500)
         yield
 
 
