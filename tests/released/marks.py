@@ -37,9 +37,11 @@ from shardwright.backups.restore_notes import RestoreNote, RestoreNotes
 from shardwright.model.key_record import KeyCount, KeyRecord
 from shardwright.model.secret import Secret
 from shardwright.model.slots import SlotSet
-from shardwright.platforms.kubernetes.control import displaced, key_record, password_record, restores
-from shardwright.platforms.kubernetes.control.api import Api
-from shardwright.platforms.kubernetes.control.kubeconfig import Login
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.client.kubeconfig import Login
+from shardwright.platforms.kubernetes.control.failures import displaced
+from shardwright.platforms.kubernetes.control.records import key_record, password_record, spread_record
+from shardwright.platforms.kubernetes.control.storage import restores
 from shardwright.platforms.kubernetes.password_history import OldPassword, PasswordHistory
 from shardwright.server.write_counts import WriteCounts
 
@@ -47,6 +49,7 @@ url, restore_record = sys.argv[1:]
 api = Api(lambda: Login(url, "test", "redis", ssl.create_default_context()), "redis", RealClock())
 counts = (KeyCount(SlotSet.parse("0-8191"), 70), KeyCount(SlotSet.parse("8192-16383"), 30, missed=1700000000))
 key_record.write_key_record(api, "cache", KeyRecord(1700000060, counts).text)
+spread_record.write_spread(api, "cache", {"node-1": 3, "node-2": 1, "node-3": 2})
 old = (OldPassword(Secret("first"), 1700000000), OldPassword(Secret("second")))
 history = PasswordHistory(wanted=Secret("fourth"), used=Secret("third"), old=old)
 password_record.write_password_record(api, "cache", password_record.PasswordRecord({"default": history}, 3600))
@@ -61,7 +64,10 @@ writes = {"a-process 0-16383": WriteCounts(commands=40, writes=30, removals=2, l
 note = RestoreNote("cache", "a-backup", " --shard shard-1", True, counts=writes, functions=("a-hash",))
 (folder / "interrupted-restore.lua").write_bytes(RestoreNotes().with_note(note).code)
 """
-"""Calls the release's writers with values for each field, where a whole run would need pods, or a kill at one moment."""
+"""Calls the release's writers with values for each field, where a whole run would need pods, or a kill at one moment.
+
+Its imports are those of the newest release.
+"""
 
 
 def write_all(project):

@@ -115,6 +115,7 @@ WRONG_DATA = {
     "plan": "cluster plan=missing",
     "primary": "cluster primary=nobody",
     "rebalance_primaries": "cluster rebalance_primaries=perhaps",
+    "rebalance_replicas": "cluster rebalance_replicas=perhaps",
     "recipients": "backup to=more recipients=missing",
     "reports": "cluster reports=config.py/below",
     "restart": "cluster restart=perhaps",
@@ -330,7 +331,8 @@ class Project:
     def own_volume(self, manifests, volume, pod, exits=(0,)):
         """Run the check of a volume's mark from these manifests, as the pod `pod` in the namespace `redis`."""
         config_map = next(one for one in objects(manifests).values() if "pod.sh" in one.get("data", ()))
-        functions = re.findall(r"^\w+_volume\(\) \{.*?^\}", config_map["data"]["pod.sh"], re.MULTILINE | re.DOTALL)
+        pattern = r"^\w+_volume\(\) \{.*?^\}|^durable_write='.*?'$|^write_file\(\) .*?$"
+        functions = re.findall(pattern, config_map["data"]["pod.sh"], re.MULTILINE | re.DOTALL)
         resolver = self.directory.parent / "resolv.conf"
         resolver.write_text("search redis.svc.cluster.local svc.cluster.local\n")
         script = "\n".join(functions).replace("/etc/resolv.conf", str(resolver))

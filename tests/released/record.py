@@ -20,7 +20,7 @@ import tomllib
 from pathlib import Path
 
 import yaml
-from tests.released import examples, marks
+from tests.released import examples, marks, outage
 from tests.released.project import BIN, COLLECTION, HERE, KEYS, PLACE, Project, helm_values
 
 from shardwright.platforms.hosts.bundle.lookup import default_bundle
@@ -30,10 +30,11 @@ RELEASES = {
     "0.2.0": "526399835cfaea53d3187dc819167c68c1c8e87b",
     "0.3.0": "32e7ae387960752d88c3a5e5a87d83532df0d790",
     "0.4.0": "15d84c56e20b99ce8c748154c1190041f9405601",
+    "0.5.0": "02ac0f5118059e522b260d15a9ccc5a81c720da8",
 }
 EARLY = ("0.1.0", "0.2.0")
 CODE = Path("/srv/release")
-ISOLATE = 'hostname control && ip link set lo up && mount -t tmpfs tmpfs /srv && mount -t tmpfs tmpfs /run && exec "$@"'
+ISOLATE = 'hostname control && ip link set lo up && mount --bind "$0" /srv && mount -t tmpfs tmpfs /run && exec "$@"'
 
 SMALL_BUNDLE = """
 import importlib, pathlib, sys
@@ -217,6 +218,8 @@ def record(version, host_files):
         shutil.copytree(host_files, project.directory / "host")
     if version not in (*EARLY, "0.3.0"):
         marks.write_all(project)
+    if version not in (*EARLY, "0.3.0", "0.4.0"):
+        outage.write_all(project)
     (HERE / f"{version}.json").write_text(json.dumps(names, indent=1) + "\n")
     pack(project)
 
@@ -231,7 +234,10 @@ def record_host(version, scratch):
 
 def record_isolated(version, host_files):
     again = [sys.executable, "-m", "tests.released.record", version, "isolated", host_files]
-    return subprocess.call(["unshare", "--uts", "--net", "--mount", "sh", "-c", ISOLATE, "sh", *again])
+    # On tmpfs, the guard would keep no copy of nodes.conf.
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as disk:
+        Path(disk).chmod(0o755)
+        return subprocess.call(["unshare", "--uts", "--net", "--mount", "sh", "-c", ISOLATE, disk, *again])
 
 
 if __name__ == "__main__":

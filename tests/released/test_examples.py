@@ -5,8 +5,6 @@ import hashlib
 import json
 import re
 import shutil
-import subprocess
-from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import PurePosixPath
 from types import SimpleNamespace
@@ -17,11 +15,10 @@ from redis.crc import key_slot
 from tests.kit import specs
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.helm import HELM, needs_helm
-from tests.kit.kubernetes.api_server import api_server
-from tests.kit.ports import fixed_ports
 from tests.kit.servers import bundled_binary
 from tests.released.examples import build_modules
 from tests.released.project import IMPORTED, KEYS, PASSWORD, PLACE, objects, since, unpack
+from tests.released.readers import api_with, lacking, serving, shell_output
 
 from shardwright.app.reboot.resume import Task, earlier_turns
 from shardwright.app.reconcile.consents import token_of
@@ -29,37 +26,17 @@ from shardwright.app.reconcile.inputs import Inputs, identity_of
 from shardwright.backups import manifest as backup_manifest
 from shardwright.model.progress import no_progress
 from shardwright.model.reboot import Turn
-from shardwright.model.script_output import Output
-from shardwright.platforms.hosts.bundle.lookup import default_bundle
 from shardwright.platforms.hosts.control.rebooter import Rebooter
 from shardwright.platforms.hosts.state.host_questions import look_script
 from shardwright.platforms.hosts.state.parse import parse
-from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.records.reconciler_status import read_status
 
-SPACE = "/api/v1/namespaces/redis"
 OUTSIDE_SHARD_2 = {key: value for key, value in KEYS.items() if not 5462 <= key_slot(key.encode()) <= 10922}
 
 
 @pytest.fixture(params=since("0.3.0"))
 def project(request, tmp_path):
     return unpack(request.param, tmp_path)
-
-
-@contextmanager
-def serving(project):
-    """For a test that starts the servers of this environment. Their ports are fixed."""
-    shutil.copy(default_bundle(), project.directory / "engine.tar.gz")
-    with fixed_ports(project.ports):
-        try:
-            yield project
-        finally:
-            project.stop()
-
-
-def shell_output(script):
-    done = subprocess.run(["sh"], input=script, capture_output=True, text=True, timeout=120, check=True)
-    return Output(True, tuple(done.stdout.splitlines()), tuple(done.stderr.splitlines()))
 
 
 def backup_in(project, folder, number):
@@ -180,14 +157,6 @@ def test_the_note_of_an_interrupted_reboot(project):
         assert earlier_turns({"h1": state}, Task(job, patches=True, if_needed=False)) == {"h1": turn}
 
 
-@contextmanager
-def api_with(objects_by_path):
-    with api_server() as there, closing(Api(there.login, "redis", VirtualClock())) as api:
-        for path, one in objects_by_path.items():
-            there.put(f"{SPACE}/{path}", one)
-        yield api
-
-
 def status_in(project, phase):
     stored = json.loads((project.directory / f"reconciler/{phase}.json").read_text())
     with api_with({"configmaps/cache-status": stored}) as api:
@@ -223,15 +192,6 @@ def test_the_reconciler_reads_the_spec_of_a_helm_release(project, tmp_path):
         spec = Inputs(file, identity_of(file), api, tmp_path).load().spec
     assert (spec.name, spec.shards, spec.kubernetes.namespace) == ("cache", 4, "redis")
     assert dict(spec.settings) == {"maxmemory": "100mb", "lazyfree-lazy-expire": "yes"}
-
-
-def lacking(old, new, path=""):
-    """The places where `new` does not have what `old` has. It may have more."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        return [place for key in old for place in lacking(old[key], new.get(key), f"{path}.{key}")]
-    if isinstance(old, list) and isinstance(new, list):
-        return [f"{path}: {one}" for one in old if all(lacking(one, other) for other in new)]
-    return [] if old == new else [f"{path}: {old}"]
 
 
 @needs_helm

@@ -2,14 +2,13 @@
 
 import hashlib
 import json
-import subprocess
 from pathlib import Path
 
 import pytest
 from tests.kit.helm import HELM, needs_helm
 from tests.released.marks import GUARDED_PORTS, RESTORE, SOME_KEYS
 from tests.released.project import KEYS, PLACE, objects, since, unpack
-from tests.released.test_examples import api_with, lacking, serving
+from tests.released.readers import api_with, disk_of, lacking, only, serving
 
 from shardwright.app.backup.known_places import known_places
 from shardwright.app.environment import read
@@ -23,8 +22,6 @@ from shardwright.platforms.kubernetes.control.failures.displaced import displace
 from shardwright.platforms.kubernetes.control.records.key_record import read_key_record
 from shardwright.platforms.kubernetes.control.records.password_record import read_password_record
 from shardwright.platforms.kubernetes.control.storage.restores import claims_of_pods, read_records
-from shardwright.platforms.survey_script import DiskVerb, disk_command
-from shardwright.server.disk_facts import parse_disk
 
 
 @pytest.fixture(params=since("0.4.0"))
@@ -36,11 +33,6 @@ def project(request, tmp_path):
 def api(project):
     with api_with(json.loads(text_of(project, "records/objects.json"))) as api:
         yield api
-
-
-def only(project, pattern):
-    (path,) = project.directory.glob(pattern)
-    return path
 
 
 def text_of(project, pattern):
@@ -158,15 +150,6 @@ def test_the_chart_keeps_the_schedules_and_the_place_of_backups(project):
 
 def directory_with(project, mark):
     return only(project, f".shardwright/guarded/data/*/*/.shardwright-{mark}").parent
-
-
-def disk_of(directory):
-    """What a run sees there a minute after the last change, whatever the clock of this machine says."""
-    command = disk_command(DiskVerb.LOOK, str(directory), "valkey-server")
-    output = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True).stdout
-    now = max(path.stat().st_mtime for path in directory.iterdir()) + 60
-    lines = [f"clock {now}" if line.startswith("clock ") else line for line in output.splitlines()]
-    return parse_disk(lines, str(directory), sent=now, received=now)
 
 
 def test_a_crashed_replica_with_files_aside(project):
