@@ -85,13 +85,15 @@ with_guard() { # <shell code> <argument>...: runs it with the functions and the 
   code="$(printf '%s\n' "$script_text" | sed '/^verb=/,$d')
 paths $port; read_conf; $1"
   shift
-  if is_own_user "$new_user"; then as_author sh -c "$code" sh "$@"; else as "$new_user" sh -c "$code" sh "$@"; fi
+  # Neither can be an argument: the login is a secret, and the guard is too long.
+  set -- sh -c 'IFS= read -r given_login && text=$(cat) && eval "$text"' sh "$@"
+  printf '%s\n' "${given_login-}" "$code" | if is_own_user "$new_user"; then as_author "$@"; else as "$new_user" "$@"; fi
 }
 
 # <arguments of AUTH; - for the login of replicas> <command>...: sets `answer`. Returns 1 if nothing listens, and 2 if it is incomplete.
 ask_port() {
-  answer=$(printf '%s\n' "$1" | { shift && with_guard 'IFS= read -r login; [ "$login" = - ] || secret=$login
-    patience=10; talk "$address" "$asked" "$@"; status=$?; printf "%s\n" "$said"; exit "$status"' "$@"; })
+  answer=$(given_login=$1 && shift && with_guard '[ "$given_login" = - ] || secret=$given_login
+    patience=10; talk "$address" "$asked" "$@"; status=$?; printf "%s\n" "$said"; exit "$status"' "$@")
 }
 
 info_of() { printf '%s\n' "$answer" | sed -n "s/^$1://p" | tr -cd 'A-Za-z0-9.:%_-'; } # <field of INFO in `answer`>

@@ -178,5 +178,12 @@ as_author() { # <command>...: after `read_script`
 }
 
 run_script() { # <path> <argument>...
-  if [ "$own_uid" != 0 ] || is_roots "$1"; then "$@"; else read_script "$1" && as_author sh -c "$script_text" "$@"; fi
+  if [ "$own_uid" != 0 ] || is_roots "$1"; then
+    "$@"
+    return
+  fi
+  read_script "$1" || return 1
+  # An argument holds at most 128 KiB, and the guard is longer.
+  # shellcheck disable=SC2016  # expanded by the inner shell
+  printf '%s\n' "$script_text" | as_author sh -c 'text=$(cat) && eval "$text"' "$@"
 }
