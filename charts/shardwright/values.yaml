@@ -6,7 +6,7 @@ imagePullPolicy: IfNotPresent
 imagePullSecrets: [] # names of Secrets
 
 # The content of cluster.yml. The chart fills in name (the release), platform, kubernetes.namespace and
-# kubernetes.access. For example:
+# kubernetes.access. The names of the cluster and of Secrets may be templates. For example:
 #
 #   engine: valkey
 #   kubernetes:

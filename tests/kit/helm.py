@@ -55,6 +55,17 @@ def rendered(*values: str, release: str = "cache") -> list[dict]:
     return [one for one in yaml.safe_load_all(done.stdout) if one]
 
 
+def parent_chart(directory: Path, *aliases: str, chart: Path = CHART) -> Path:
+    """Write an application's chart that has `chart` under these aliases. `ALIAS.enabled` is the condition of each."""
+    name = yaml.safe_load((chart / "Chart.yaml").read_text())["name"]
+    shutil.copytree(chart, directory / "charts" / name)
+    (directory / "templates").mkdir()
+    needs = [{"name": name, "version": "*", "alias": alias, "condition": f"{alias}.enabled"} for alias in aliases]
+    about = {"apiVersion": "v2", "name": directory.name, "version": "1.0.0", "dependencies": needs}
+    (directory / "Chart.yaml").write_text(yaml.safe_dump(about))
+    return directory
+
+
 class Release:
     """The release `cache`. Its values are made of the `cluster.yml` that `pods` has written."""
 

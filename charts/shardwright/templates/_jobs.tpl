@@ -91,7 +91,7 @@ command: {{ toJson .command }}
 workingDir: /tmp
 env: {{ concat $env ($values.env | default list) ($own.env | default list) | toJson }}
 {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}
-envFrom: {{ toJson . }}
+envFrom: {{ include "shardwright.envFrom" (dict "root" $.root "sources" .) }}
 {{- end }}
 {{- with $own.resources }}
 resources: {{ toJson . }}
@@ -172,7 +172,7 @@ volumeMounts:
 {{- $checksRedis := and (eq .job "backup") (eq (include "shardwright.product" $root) "redis") -}}
 {{- $engine := and $pods.image (or (eq .job "drill") $checksRedis) -}}
 {{- $pullSecrets := $root.Values.imagePullSecrets | default list -}}
-{{- if $engine }}{{ $pullSecrets = concat $pullSecrets ($pods.imagePullSecrets | default list) | uniq }}{{ end -}}
+{{- if $engine }}{{ $pullSecrets = concat $pullSecrets ($pods.imagePullSecrets | default list) }}{{ end -}}
 {{- $work := dict "root" $root "name" .job "command" .command "tmp" "tmp" "engine" $engine -}}
 metadata:
   labels: {{ merge (include "shardwright.jobLabels" . | fromYaml) ($root.Values.podLabels | default dict) | toJson }}
@@ -188,7 +188,7 @@ spec:
   {{- end }}
   {{- end }}
   securityContext: {{ include "shardwright.jobSecurity" $root }}
-  {{- with $pullSecrets }}
+  {{- with include "shardwright.pullSecrets" (dict "root" $root "names" $pullSecrets) | fromJsonArray | uniq }}
   imagePullSecrets:
     {{- range . }}
     - name: {{ quote . }}

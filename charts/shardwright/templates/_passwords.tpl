@@ -30,7 +30,7 @@
 {{/* The names of the Secrets that a run reads to log in to the servers, also while a password changes. As JSON. */}}
 {{- define "shardwright.loginSecrets" -}}
 {{- $cluster := include "shardwright.cluster" . -}}
-{{- $spec := .Values.cluster -}}
+{{- $spec := include "shardwright.spec" . | fromJson -}}
 {{- $names := list $cluster (print $cluster ".password-history") -}}
 {{- if kindIs "map" $spec.tls -}}
   {{- $names = append $names ($spec.tls.secret | default (print $cluster "-ca")) -}}

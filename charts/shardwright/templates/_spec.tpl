@@ -1,17 +1,3 @@
-{{/* The name of the cluster. */}}
-{{- define "shardwright.cluster" -}}
-{{- $name := .Values.cluster.name | default .Release.Name -}}
-{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$" $name) -}}
-  {{- fail (printf "the cluster is named %q; wanted at most 40 letters, digits and -, a letter first. Set cluster.name" $name) -}}
-{{- end -}}
-{{- $name -}}
-{{- end -}}
-
-{{/* The name of the chart's objects. */}}
-{{- define "shardwright.name" -}}
-{{ include "shardwright.cluster" . }}-reconciler
-{{- end -}}
-
 {{/* None of these is a label by which a deploy finds the objects and pods of its cluster. */}}
 {{- define "shardwright.labels" -}}
 shardwright/manages: {{ include "shardwright.cluster" . | quote }}
@@ -34,6 +20,7 @@ labels: {{- include "shardwright.labels" . | nindent 2 }}
 {{- $_ := set $spec "kubernetes" $pods -}}
 {{- $_ = set $spec "name" (include "shardwright.cluster" .) -}}
 {{- $_ = set $spec "platform" "kubernetes" -}}
+{{- include "shardwright.expandSecrets" (dict "root" . "spec" $spec) -}}
 {{- /* Helm reads the servers' words yes and no as true and false. */ -}}
 {{- range $name, $value := $spec.settings -}}
   {{- if kindIs "bool" $value }}{{ $_ = set $spec.settings $name (ternary "yes" "no" $value) }}{{ end -}}

@@ -1,3 +1,4 @@
+{{- include "shardwright.requireOwnCluster" . -}}
 {{- include "shardwright.requirePasswords" . -}}
 apiVersion: v1
 kind: ConfigMap

@@ -32,7 +32,7 @@ spec:
       {{- with .Values.podSecurityContext }}
       securityContext: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.imagePullSecrets }}
+      {{- with include "shardwright.pullSecrets" (dict "root" . "names" .Values.imagePullSecrets) | fromJsonArray }}
       imagePullSecrets:
         {{- range . }}
         - name: {{ quote . }}
@@ -55,7 +55,10 @@ spec:
             - --allow={{ . }}
             {{- end }}
           workingDir: /tmp
-          {{- range $field := list "env" "envFrom" "resources" }}
+          {{- with .Values.envFrom }}
+          envFrom: {{ include "shardwright.envFrom" (dict "root" $ "sources" .) }}
+          {{- end }}
+          {{- range $field := list "env" "resources" }}
           {{- with get $.Values $field }}
           {{ $field }}: {{ toJson . }}
           {{- end }}

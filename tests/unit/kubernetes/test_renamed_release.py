@@ -35,10 +35,15 @@ def claim(cluster):
     return f"persistentvolumeclaims/data-{cluster}-0", {"metadata": {"labels": {"shardwright/cluster": cluster}}}
 
 
+def servers(cluster):
+    return f"statefulsets/{cluster}-server", {"metadata": {"labels": {"shardwright/cluster": cluster}}}
+
+
 def check(objects, allowed=()):
     with api_server() as there, closing(Selecting(there.login, "pods", VirtualClock())) as api:
         for path, one in (chart("shop"), status("shop", release="cache/shardwright"), *objects):
-            there.put(f"{SPACE}/{path}", one)
+            space = "/apis/apps/v1/namespaces/pods" if path.startswith("statefulsets") else SPACE
+            there.put(f"{space}/{path}", one)
         return refuse_renamed(api, "shop", allowed)
 
 
@@ -47,8 +52,13 @@ OURS = status("cache", chart="true", release="cache/shardwright")
 
 @pytest.mark.parametrize(
     "objects",
-    [[OURS], [OURS, chart("cache")], [status("cache", chart="true")]],
-    ids=["upgraded", "the old objects are not pruned yet", "installed by 0.3.0"],
+    [
+        [OURS],
+        [OURS, chart("cache")],
+        [status("cache", chart="true")],
+        [status("cache", chart="true", release="cache/alias")],
+    ],
+    ids=["upgraded", "the old objects are not pruned yet", "installed by 0.3.0", "the alias has changed too"],
 )
 def test_it_asks_if_the_release_has_data_under_another_name(objects):
     with pytest.raises(PlanError, match=r"set cluster\.name back to cache\..*allow=starts-second-cluster"):
@@ -62,12 +72,29 @@ def test_it_asks_if_the_release_has_data_under_another_name(objects):
         [OURS],
         [OURS, claim("cache"), claim("shop")],
         [status("cache", chart="true", release="other/shardwright"), claim("cache")],
-        [status("cache", chart="true", release="cache/alias"), claim("cache")],
+        [status("cache", chart="true", release="cache/alias"), chart("cache", "cache/alias"), claim("cache")],
+        [OURS, chart("cache", "cache/alias"), claim("cache")],
+        [OURS, claim("cache"), servers("shop")],
         [status("cache", chart="true"), chart("cache", "cache/alias"), claim("cache")],
         [status("cache", chart=""), claim("cache")],
         [status("other", chart="true"), claim("other")],
     ],
-    ids=["no data", "allowed before", "another release", "another alias", "that of 0.3.0", "no chart", "not its name"],
+    ids=[
+        "no data",
+        "allowed before",
+        "another release",
+        "another alias",
+        "two aliases had shared it",
+        "runs without volumes",
+        "that of 0.3.0",
+        "no chart",
+        "not its name",
+    ],
 )
 def test_other_clusters_do_not_count(objects):
     assert check(objects) is None
+
+
+def test_it_asks_for_a_cache_without_volumes():
+    with pytest.raises(PlanError, match=r"set cluster\.name back to cache"):
+        check([OURS, servers("cache")])

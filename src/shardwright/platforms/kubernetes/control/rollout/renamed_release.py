@@ -31,9 +31,9 @@ def refuse_renamed(api: Api, cluster: str, allowed: Collection[str]) -> None:
     Raises:
         ShardwrightError: `allowed` lacks ``starts-second-cluster``, or the API server rejects a request.
     """
-    if not (release := _release(api, cluster)) or _has_claims(api, cluster):
+    if not (release := _release(api, cluster)) or _exists(api, cluster):
         return
-    if not (others := [name for name in _clusters_of(api, release) if _has_claims(api, name)]):
+    if not (others := [name for name in _clusters_of(api, release) if _exists(api, name)]):
         return
     old = " or ".join(others)
     text = (
@@ -46,24 +46,33 @@ def refuse_renamed(api: Api, cluster: str, allowed: Collection[str]) -> None:
 
 
 def _release(api: Api, cluster: str) -> str:
+    return max(_releases(api, cluster), default="")
+
+
+def _releases(api: Api, cluster: str) -> set[str]:
+    """Those that have the chart's objects for this cluster now. Up to 0.5.0, two aliases could share a cluster."""
     found = api.objects("ConfigMap", f"shardwright/manages={cluster}")
-    return max((str((one["metadata"].get("annotations") or {}).get(_RELEASE, "")) for one in found), default="")
+    return {str((one["metadata"].get("annotations") or {}).get(_RELEASE, "")) for one in found} - {""}
 
 
 def _clusters_of(api: Api, release: str) -> list[str]:
-    """Version 0.3.0 noted no release. Then only the cluster that has the default name counts, if no chart manages it."""
+    """The clusters that this release may have had under this alias."""
+    release_name = release.partition("/")[0]
     names = []
     for status in api.objects("ConfigMap", STATUS_OF):
         name, data = labels_of(status).get(STATUS_OF, ""), status.get("data") or {}
-        has_default_name = data.get("chart") == "true" and name == release.partition("/")[0]
         if "release" in data:
-            is_ours = data["release"] == release
+            # Any alias counts: it may have changed together with the name.
+            was_ours = data["release"].partition("/")[0] == release_name
         else:
-            is_ours = has_default_name and not _release(api, name)
-        if is_ours:
+            # Version 0.3.0 noted no release, so only the default name tells.
+            was_ours = data.get("chart") == "true" and name == release_name
+        # A cluster that another alias manages is not left behind.
+        if was_ours and _releases(api, name) <= {release}:
             names.append(name)
     return sorted(names)
 
 
-def _has_claims(api: Api, cluster: str) -> bool:
-    return bool(read_objects(api, "PersistentVolumeClaim", cluster))
+def _exists(api: Api, cluster: str) -> bool:
+    """A cache without volumes has no claims, and a removed cluster has only claims."""
+    return any(read_objects(api, kind, cluster) for kind in ("PersistentVolumeClaim", "StatefulSet"))
