@@ -14,6 +14,7 @@ from tests.kit.environments import CANARY
 from tests.kit.helm import Release, needs_helm
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
+from tests.kit.pruning import at_risk, live_objects
 from tests.kit.sentinel_pods import MODE
 from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
@@ -55,6 +56,7 @@ def test_helm_installs_grows_and_keeps_the_data(release: Release) -> None:
         release.run("upgrade")
         assert slots_of_primaries(pods) == [4096] * 4
     assert told.misread == []
+    assert at_risk(live_objects(pods), "cache") == set()
 
     servers = pods.uids()
     release.uninstall()

@@ -17,7 +17,7 @@ from tests.kit.helm import CHART, Release, needs_helm
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.sentinel_pods import MODE, SentinelPods, no_write_lost
-from tests.kit.tool_image import import_tool
+from tests.kit.tool_image import import_release
 from tests.kit.writer import writing
 from tests.released.record import RELEASES, check_out
 
@@ -123,16 +123,8 @@ def test_pods_of_0_4_0_get_the_default_buffers_without_a_restart(kubernetes, tmp
 @pytest.fixture(scope="module")
 def release_0_4_0(kubernetes, tool_image, tmp_path_factory) -> tuple[str, str]:
     """Its chart and its image."""
-    if subprocess.run(["git", "cat-file", "-e", RELEASES["0.4.0"]], cwd=ROOT, check=False).returncode:
-        pytest.skip("this checkout lacks the history with 0.4.0")
-    code = tmp_path_factory.mktemp("release") / "0.4.0"
-    package, program = check_out("0.4.0", code), code.with_name("shardwright")
-    metadata = package.with_name("shardwright-0.4.0.dist-info")  # the image gets the files that pip would list
-    (metadata / "RECORD").write_text("".join(f"{metadata.name}/{file.name},,\n" for file in metadata.iterdir()))
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={package.parent} exec {SHARDWRIGHT} "$@"\n')
-    program.chmod(0o755)
-    image = import_tool(kubernetes.lab, code.parent, program=program)
-    return str(code / "charts/shardwright"), image
+    chart, image = import_release(kubernetes.lab, tmp_path_factory.mktemp("release"), "0.4.0")
+    return str(chart), image
 
 
 @contextmanager

@@ -6,9 +6,11 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-from tests.kit.environments import SHARDWRIGHT
+import pytest
+from tests.kit.environments import ROOT, SHARDWRIGHT
 from tests.kit.kubernetes import KubernetesLab, worker
 from tests.kit.releases import CACHE
+from tests.released.record import RELEASES, check_out
 
 LAYERS = CACHE / "image-layers"
 
@@ -35,3 +37,18 @@ def import_tool(lab: KubernetesLab, directory: Path, *options: str, program: Pat
     whole.unlink()
     part.unlink()
     return name
+
+
+def import_release(lab: KubernetesLab, directory: Path, version: str) -> tuple[Path, str]:
+    """Give the nodes the image of an earlier release. Returns its chart and the name of the image."""
+    if subprocess.run(["git", "cat-file", "-e", RELEASES[version]], cwd=ROOT, check=False).returncode:
+        pytest.skip(f"this checkout lacks the history with {version}")
+    package, program = check_out(version, directory / version), directory / "shardwright"
+    # `check_out` has stopped the clock in this file, so each new certificate would count as not valid yet.
+    original = ["git", "show", f"{RELEASES[version]}:src/shardwright/server/certificates.py"]
+    (package / "server/certificates.py").write_bytes(subprocess.check_output(original, cwd=ROOT, timeout=60))
+    metadata = package.with_name(f"shardwright-{version}.dist-info")  # the image gets the files that pip would list
+    (metadata / "RECORD").write_text("".join(f"{metadata.name}/{file.name},,\n" for file in metadata.iterdir()))
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={package.parent} exec {SHARDWRIGHT} "$@"\n')
+    program.chmod(0o755)
+    return directory / version / "charts/shardwright", import_tool(lab, directory, program=program)

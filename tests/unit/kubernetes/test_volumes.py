@@ -11,6 +11,7 @@ from shardwright.platforms.kubernetes.disk_pod import disk_set
 from shardwright.platforms.kubernetes.manifests import manifests, wanted_members
 from shardwright.platforms.kubernetes.ownership import MARK
 from shardwright.platforms.kubernetes.pods import pod_state
+from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.terminating_claims import replacement_hazards
 from shardwright.rendering import render
 from shardwright.spec.text.yaml_lines import read_yaml
@@ -88,7 +89,7 @@ def test_a_claim_is_lowered_only_as_far_as_kubernetes_allows(requested, capacity
     spec = environment().spec
     spec = replace(spec, kubernetes=replace(spec.kubernetes, storage_size="2Gi"))
     claim = {
-        "metadata": {"labels": {MARK: "cache"} if marked else {}},
+        "metadata": {"labels": {MARK: "cache"} if marked else {}, "annotations": missing_protection({"metadata": {}})},
         "spec": {"resources": {"requests": {"storage": requested}}},
         "status": {"capacity": {"storage": capacity}} if capacity else {},
     }

@@ -36,6 +36,7 @@ from shardwright.model.option_words import CHART_MOUNT
 from shardwright.model.progress import Moment, Progress, ProgressEvent, spaced
 from shardwright.platforms.kubernetes.control.client.api import Api
 from shardwright.platforms.kubernetes.control.client.kubeconfig import login
+from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects
 from shardwright.platforms.kubernetes.control.records.reconciler_status import (
     ReconcilePhase,
     note_chart,
@@ -114,6 +115,9 @@ class Reconciler:
         """See `reconcile`."""
         note_chart(self.api, self.cluster, require_status(self.api, self.cluster))
         note_release(self.api, self.cluster)
+        # A deploy does this too, and reports errors. But after an upgrade, it may be blocked or paused for days.
+        with suppress(ShardwrightError):
+            protect_objects(self.api, self.cluster, "PersistentVolumeClaim", *KINDS)
         self._status = require_status(self.api, self.cluster)
         self.log(
             f"reconciling {self.cluster}; its status: kubectl describe -n {self.api.namespace} cm {self._status.name}"

@@ -1,9 +1,13 @@
-"""`read_objects`: finds the objects of a cluster, whichever version of shardwright wrote them."""
+"""Finds and protects the objects of a cluster, whichever version of shardwright wrote them."""
 
 from __future__ import annotations
 
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object
 from shardwright.platforms.kubernetes.ownership import INSTANCE, MANAGED_BY, MARK, owner
+from shardwright.platforms.kubernetes.pruning import missing_protection
+
+KINDS = ("StatefulSet", "PodDisruptionBudget", "NetworkPolicy", "Service", "ConfigMap", "Secret")
+"""What a deploy creates in the namespace, in the order of a removal."""
 
 
 def read_objects(api: Api, kind: str, cluster: str, labels: str = "") -> list[Object]:
@@ -17,3 +21,15 @@ def read_objects(api: Api, kind: str, cluster: str, labels: str = "") -> list[Ob
     ]
     found = {one["metadata"]["name"]: one for one in (*unmarked, *api.objects(kind, f"{MARK}={cluster}{more}"))}
     return [found[name] for name in sorted(found)]
+
+
+def protect_objects(api: Api, cluster: str, *kinds: str) -> None:
+    """Protect a cluster's objects of these kinds from pruning.
+
+    Raises:
+        ShardwrightError: the API server rejects a request.
+    """
+    for kind in kinds:
+        for found in read_objects(api, kind, cluster):
+            if annotations := missing_protection(found):
+                api.mark(kind, found["metadata"]["name"], annotations=annotations)

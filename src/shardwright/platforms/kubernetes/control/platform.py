@@ -35,7 +35,7 @@ from shardwright.platforms.kubernetes.control.network.client_service import (
 )
 from shardwright.platforms.kubernetes.control.network.network_policies import NamespacePolicies, read_policies
 from shardwright.platforms.kubernetes.control.network.outer_services import surplus_drift, surplus_services
-from shardwright.platforms.kubernetes.control.own_objects import read_objects
+from shardwright.platforms.kubernetes.control.own_objects import KINDS, protect_objects, read_objects
 from shardwright.platforms.kubernetes.control.pods import readiness, watch_pods
 from shardwright.platforms.kubernetes.control.pods.last_saves import last_saves
 from shardwright.platforms.kubernetes.control.pods.look_pods import Places
@@ -118,7 +118,6 @@ from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import Access, ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
 
-_REMOVED = ("StatefulSet", "PodDisruptionBudget", "NetworkPolicy", "Service", "ConfigMap", "Secret")
 _CONFIGURATION = ("ConfigMap", "Secret")
 """The objects that servers read at their start."""
 _OF_PODS = ("StatefulSet", "Service")
@@ -338,6 +337,8 @@ class KubernetesPlatform:
         """
         end_trial(self.api, self.spec)
         end_disk_pods(self.api, self.clock, self.spec.name)
+        if not with_data:  # without their StatefulSet, Argo CD spares only claims that are protected
+            protect_objects(self.api, self.spec.name, "PersistentVolumeClaim")
         for kind, name in self._objects(with_data=with_data):
             if self.api.delete(kind, name):
                 self._written.append(f"delete {kind} {name}")
@@ -347,7 +348,7 @@ class KubernetesPlatform:
         return tuple(f"{kind} {name}" for kind, name in self._objects(with_data=with_data))
 
     def _objects(self, *, with_data: bool) -> list[tuple[str, str]]:
-        kinds = [*_REMOVED, "PersistentVolumeClaim"] if with_data else _REMOVED
+        kinds = [*KINDS, "PersistentVolumeClaim"] if with_data else KINDS
         if not with_data and is_closed(self.api, self.spec.name):  # only the Secret says that the data is incomplete
             kinds = [kind for kind in kinds if kind != "Secret"]
         found = {kind: read_objects(self.api, kind, self.spec.name) for kind in kinds}

@@ -16,14 +16,18 @@ from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.kubernetes.control.client.api import MANAGER, Api, Object, Status
+from shardwright.platforms.kubernetes.control.own_objects import protect_objects
 from shardwright.platforms.kubernetes.control.storage.volumes import release_set
 from shardwright.platforms.kubernetes.differences import FieldChange, differences
 from shardwright.platforms.kubernetes.manifests import Manifest
 from shardwright.platforms.kubernetes.ownership import MANAGED_BY, MARK, labels_of, owner, with_labels_of
+from shardwright.platforms.kubernetes.pruning import PROTECTION, SYNC_OPTIONS, missing_protection, with_first_protection
 from shardwright.ports import Clock
 from shardwright.spec.values.quantity import bytes_of_quantity
 
 CLAIM = "PersistentVolumeClaim"
+_UNPROTECTED = FieldChange("protection from pruning", "off", "on")
+_PROTECTION_FIELDS = frozenset(f".metadata.annotations.{name}" for name in PROTECTION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,17 +96,31 @@ def write(api: Api, clock: Clock, changes: Sequence[ObjectChange], allowed: Coll
         of_kind = [change for change in changes if change.manifest.kind == kind]
         for change in of_kind:
             if change.remade:
+                # Its pods have no owner for a moment, and Argo CD prunes such pods.
+                protect_objects(api, change.manifest.cluster, "Pod")
                 release_set(api, clock, change.manifest.name)
         api.run_parallel(lambda change: _write(api, change, force=HazardKind.TAKES_OVER_FIELDS in allowed), of_kind)
 
 
 def _write(api: Api, change: ObjectChange, *, force: bool) -> None:
     manifest = change.manifest
-    if [field.path for field in change.fields] == [f"metadata.labels.{MARK}"]:
+    paths = {field.path for field in change.fields}
+    labels = {}
+    if not paths or change.remade:
+        text = with_first_protection(manifest.text)
+        found = _apply(api, replace(manifest, text=text), dry=False, force=force)
+        if text != manifest.text:  # that value is ours, and must not count as the user's
+            found["metadata"].get("annotations", {}).pop(SYNC_OPTIONS, None)
+    elif paths <= {f"metadata.labels.{MARK}", _UNPROTECTED.path}:
         # After an apply, the data of a Secret would count as new, and pods would restart to read it.
-        api.mark(manifest.kind, manifest.name, labels={MARK: manifest.cluster})
+        found = api.get(manifest.kind, manifest.name) or {"metadata": {}}
+        if MARK not in labels_of(found):
+            labels[MARK] = manifest.cluster
     else:
-        _apply(api, manifest, dry=False, force=force)
+        found = _apply(api, manifest, dry=False, force=force)
+    annotations = missing_protection(found)
+    if labels or annotations:
+        api.mark(manifest.kind, manifest.name, labels=labels, annotations=annotations)
 
 
 def as_applied(api: Api, manifest: Manifest, found: Object | None, *, force: bool) -> Object:
@@ -122,6 +140,8 @@ def _compared(api: Api, manifest: Manifest, force: bool) -> ObjectChange | Shard
     if found is None:
         return ObjectChange(manifest)
     fields = differences(found, wanted)
+    if missing_protection(wanted):
+        fields = (*fields, _UNPROTECTED)
     if size:
         fields = (*fields, FieldChange("size of volumes", size, manifest.volumes))
     return ObjectChange(with_labels_of(found, manifest), fields, bool(size)) if fields else None
@@ -167,7 +187,7 @@ def _claiming(manifest: Manifest, size: str) -> Manifest:
     return replace(manifest, text=f"{before}{size}{after}")
 
 
-def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> dict[str, object]:
+def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> Object:
     query = {"fieldManager": MANAGER, "fieldValidation": "Strict", "force": str(force).lower()}
     if dry:
         query["dryRun"] = "All"
@@ -180,6 +200,9 @@ def _apply(api: Api, manifest: Manifest, *, dry: bool, force: bool) -> dict[str,
     except Status as status:
         causes = (status.body.get("details") or {}).get("causes") or ()
         if status.number == http.client.CONFLICT and causes:
+            # The user's own value replaces the one that we patched in.
+            if not force and all(cause.get("field") in _PROTECTION_FIELDS for cause in causes):
+                return _apply(api, manifest, dry=dry, force=True)
             held = "; ".join(f"{cause.get('field')}: {cause.get('message')}" for cause in causes)
             words = f": somebody else has set fields that cluster.yml sets, too: {held}"
             hint = f"remove them there; or overwrite them: --data allow={HazardKind.TAKES_OVER_FIELDS}"

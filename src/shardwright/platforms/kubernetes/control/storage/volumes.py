@@ -24,6 +24,7 @@ from shardwright.platforms.kubernetes.manifests import Manifest, existing_claim,
 from shardwright.platforms.kubernetes.ownership import MARK, labels_of
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name, shards_of
 from shardwright.platforms.kubernetes.pods import PodState
+from shardwright.platforms.kubernetes.pruning import missing_protection
 from shardwright.platforms.kubernetes.static_volumes import static_volumes
 from shardwright.ports import Clock
 from shardwright.spec.model import ClusterSpec
@@ -144,10 +145,11 @@ def with_volume_consent(made: Iterable[Manifest], pods: Collection[str]) -> Iter
 
 
 def changed_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[Manifest]:
-    """Manifests for claims that have no mark, or whose size has to change."""
+    """Manifests for claims that lack their mark or protection, or whose size has to change."""
     for name, claim in claims.items():
         size = _possible_size(claim, pods_of(spec).storage_size)
-        if MARK not in labels_of(claim) or bytes_of_quantity(_requested(claim)) != bytes_of_quantity(size):
+        is_resized = bytes_of_quantity(_requested(claim)) != bytes_of_quantity(size)
+        if MARK not in labels_of(claim) or missing_protection(claim) or is_resized:
             yield existing_claim(spec.name, name, size)
 
 
@@ -174,9 +176,13 @@ def larger_claims(spec: ClusterSpec, claims: Mapping[str, Object]) -> Iterator[F
 
 
 def mark_claims(api: Api, spec: ClusterSpec) -> None:
-    """Mark the claims that Kubernetes has created during this deploy."""
-    new = [name for name, claim in read_claims(api, spec).items() if MARK not in labels_of(claim)]
-    api.run_parallel(lambda name: api.mark("PersistentVolumeClaim", name, labels={MARK: spec.name}), new)
+    """Mark and protect the claims that Kubernetes has created during this deploy."""
+
+    def mark(claim: Object) -> None:
+        name = claim["metadata"]["name"]
+        api.mark("PersistentVolumeClaim", name, labels={MARK: spec.name}, annotations=missing_protection(claim))
+
+    api.run_parallel(mark, [claim for claim in read_claims(api, spec).values() if MARK not in labels_of(claim)])
 
 
 def used_claims(claims: Mapping[str, Object]) -> Iterator[tuple[str, int]]:
