@@ -51,6 +51,10 @@ def split(sites, far_site, seed=1, *, previews=False):
     if previews:
         problems += _compare_steps(preview, sites.directory / "promotion")
     sites.near.primaries()  # raises if that was not true
+    if "they follow this side" not in promotion:
+        problems.append(Problem("not-promised", promotion))
+    for place in sites.near.sentinels:  # they keep only the epochs that they have saved
+        sites.host_at(place).exec(["systemctl", "restart", f"shardwright-{NAME}-sentinel@{place[1]}"])
     if far_site == "boots-early":
         sites.lab.power_on(*sites.far_hosts)
     if far_site == "fails-over":
