@@ -250,13 +250,14 @@ def test_probes_notice_a_replica_without_a_copy_and_a_server_that_hangs(pods: Po
     replica = next(n for n, client in enumerate(clients) if client.role()[0] == b"slave")
     name, primary = f"cache-shard-1-{replica}", clients[1 - replica]
     assert probes() == ["0", "0"]
-    primary.execute_command("ACL", "SETUSER", "default", "-psync", "-sync")
+    user = primary.config_get("masteruser")["masteruser"]
+    primary.execute_command("ACL", "SETUSER", user, "-psync", "-sync")
     try:
         pods.kubectl("delete", "pod", name)
         wait_for(pods.whole)
         assert probes() == ["0", "1"]
     finally:
-        primary.execute_command("ACL", "SETUSER", "default", "+@all")
+        primary.execute_command("ACL", "SETUSER", user, "+@all")
     pods.await_ready()
     os.kill(server := pods.pid(name), signal.SIGSTOP)
     try:

@@ -51,8 +51,9 @@ OPTIONS = "sentinel: {primary_name: cache, down_after: 2, failover_timeout: 5}"
 
 
 @cache
-def _environment(directory: Path, text: str, leaving: tuple[int, ...]) -> Environment:
+def _environment(directory: Path, text: str, leaving: tuple[int, ...], identity: str) -> Environment:
     spec, _ = loads(text, env={"PASSWORD": PASSWORD, "NEXT": NEXT, **WORDS})
+    spec = replace(spec, security=replace(spec.security, identity=identity))
     if leaving:  # a cluster.yml can't have two hosts with one address
         spec = replace(spec, hosts=(*spec.hosts, replace(spec.hosts[0], name="old", ports=leaving, leaving=True)))
     return Environment(directory / "cluster.yml", spec)
@@ -82,6 +83,7 @@ class Machine:
         self.security, self.password = "{password: {env: PASSWORD}}", PASSWORD
         self.address, self.user = "127.0.0.1", "default"
         self.leaving: tuple[int, ...] = ()
+        self.identity = ""  # as a deployment on Kubernetes has one
         self.wrap: Callable[[Transport], Transport] = lambda transport: transport
         self.running: dict[int, Running] = {}
 
@@ -96,7 +98,7 @@ class Machine:
             security=self.security,
             more=self.more,
         )
-        return _environment(self.directory, text, self.leaving)
+        return _environment(self.directory, text, self.leaving, self.identity)
 
     def start(self, ports: Collection[int] = ()) -> None:
         """Start all processes that do not run, or only those with these ports, and wait until they listen."""

@@ -10,6 +10,8 @@ from enum import StrEnum
 
 DEFAULT = "default"
 """The user of clients that log in without a user name."""
+MEMBER_PREFIX = "shardwright:member:"
+"""How the names begin under which the members of one deployment log in to each other."""
 
 
 class Credential(StrEnum):

@@ -27,7 +27,9 @@ def closed(security: Security, cluster: str) -> Security:
         PlanError: ``restore-needs-password``: the cluster is open to everyone.
     """
     watching = tuple(user for user in security.others if user.role is Role.EXPORTER)  # they can read no key
-    return Security(_password(security, cluster), users=watching)
+    return Security(
+        _password(security, cluster), users=watching, identity=security.identity, has_sentinels=security.has_sentinels
+    )
 
 
 def opening(security: Security, cluster: str) -> Security:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from shardwright.engines import quote
 from shardwright.engines.acl_roles import grants, names_databases, split_rules
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
 from shardwright.server.accounts import User, hash_of, hashes_of, retired_hashes
@@ -26,7 +26,8 @@ Users = Mapping[str, User]
 
 def to_set(found: Users, security: Security) -> frozenset[str]:
     """Return the users that a server lacks, or that can't do everything yet that `cluster.yml` allows."""
-    names = {user.name for user in security.others if not _is_set(found.get(user.name), user)}
+    wanted = (*security.others, *security.member_users)
+    names = {user.name for user in wanted if not _is_set(found.get(user.name), user)}
     default = found[DEFAULT]
     if security.others and not is_limited(security) and not (default.active and _has_rules(default, security.default)):
         names.add(DEFAULT)
@@ -36,6 +37,10 @@ def to_set(found: Users, security: Security) -> frozenset[str]:
 def to_limit(found: Users, security: Security) -> frozenset[str]:
     """Return the users that can do more on a server than `cluster.yml` allows, or log in with a retired password."""
     names = {user.name for user in security.others if user.name in found and _exceeds(found[user.name], user)}
+    for user in security.member_users:
+        # No client has these users, and `cluster.yml` has no field to retire their passwords.
+        if user.name in found and found[user.name].hashes - {*hashes_of(user)}:
+            names.add(user.name)
     default, wanted = found[DEFAULT], security.default
     if is_limited(security) and (
         _exceeds(default, wanted) or (wanted.enabled and not (default.active and _has_rules(default, wanted)))
@@ -83,13 +88,13 @@ def lines(security: Security) -> Iterator[str]:
     """Return the `user` lines of a server's configuration. `default` has none if ``requirepass`` is enough."""
     if is_limited(security) or security.default.all_previous:
         yield _line(security.default, is_open=security.open)
-    yield from map(_line, security.others)
+    yield from map(_line, (*security.others, *security.member_users))
 
 
 def _named(security: Security, names: Collection[str]) -> Iterator[UserSpec]:
     """Return the users with these names. `default` and the user for replication come last."""
     last = (DEFAULT, security.replication.user if security.replication else DEFAULT)
-    users = (*security.others, security.default)
+    users = (*security.others, *security.member_users, security.default)
     return (user for user in sorted(users, key=lambda user: user.name in last) if user.name in names)
 
 
@@ -98,6 +103,8 @@ def _limit(user: UserSpec) -> Command:
         return acl_set_user(user.name, "off", "resetpass")
     if user.name == DEFAULT:
         return acl_set_user(user.name, "on", *_ANEW, *user.rules)
+    if user.name.startswith(MEMBER_PREFIX):
+        return acl_set_user(user.name, "resetpass", *(Secret(f"#{one}") for one in hashes_of(user)))
     return retire_command(user)
 
 

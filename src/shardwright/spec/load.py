@@ -169,6 +169,7 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
     assert isinstance(kept, PersistenceSection)
     assert isinstance(security, SecuritySection)
     bundle = str(spec_security.local_path(made, engine.bundle)) if engine.bundle else None
+    mode, pods = Mode(at["mode"]), kubernetes.section_of(made)
     return ClusterSpec(
         name=at["name"],
         engine=EngineChoice(
@@ -189,7 +190,13 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         backups=storage.backups_of(made),
         backup=storage.schedule_of(made),
         security=Security(
-            secrets.get("password"), security.open, secrets.get("previous"), secrets.get("retired"), named
+            secrets.get("password"),
+            security.open,
+            secrets.get("previous"),
+            secrets.get("retired"),
+            named,
+            identity=_identity(at["name"], mode, pods),
+            has_sentinels=mode is Mode.SENTINEL,
         ),
         service_manager=ServiceManager(at["service_manager"]),
         transport=Transport(at["transport"]),
@@ -198,9 +205,9 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         paths=storage.paths_of(made),
         user=at["user"],
         canary=at["canary"],
-        mode=Mode(at["mode"]),
+        mode=mode,
         platform=Platform(at["platform"]),
-        kubernetes=kubernetes.section_of(made),
+        kubernetes=pods,
         tls=tls.section_of(made, secrets, file_name),
         sentinel=sentinel.section_of(made),
         exporter=sidecars.section_of(made, "exporter"),
@@ -209,6 +216,15 @@ def _spec(made: Draft, secrets: Mapping[str, Secret], named: tuple[UserSpec, ...
         modules=modules.section_of(made),
         from_inventory=bool(made.inventory_names),
     )
+
+
+def _identity(name: str, mode: Mode, pods: KubernetesSpec | None) -> str:
+    """See `Security.identity`. A name is unique only in a namespace."""
+    if pods is None or not pods.namespace or mode is Mode.STANDALONE:
+        return ""
+    if pods.adopt:
+        return ""  # those pods restart with their own files, which lack our users
+    return f"{name}.{pods.namespace}"
 
 
 def _host(made: Draft, index: int, host: HostSection) -> HostSpec:

@@ -9,7 +9,7 @@ from shardwright.app.backup.owner import owner_of
 from shardwright.app.session import Session
 from shardwright.backups.control.set_reader import SetReader
 from shardwright.backups.manifest import ENCRYPTED, SPEC
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.backup import ShardSnapshot
 from shardwright.model.progress import Progress, reporting
 from shardwright.model.report import Finding, Severity
@@ -51,7 +51,8 @@ def omissions(source: SetReader, spec: ClusterSpec) -> Iterator[Finding]:
     """Yield a warning for each part of a set that a restore leaves out."""
     for text in source.skipped:
         yield Finding("not-restored", Severity.WARNING, spec.name, text)
-    if users := sorted({*source.backup.users} - {DEFAULT, *(user.name for user in spec.security.users)}):
+    saved_users = {name for name in source.backup.users if not name.startswith(MEMBER_PREFIX)}
+    if users := sorted(saved_users - {DEFAULT, *(user.name for user in spec.security.users)}):
         text = f"the backup has users that cluster.yml does not name: {', '.join(users)}"
         yield Finding("not-restored", Severity.WARNING, spec.name, text, "add them to users there, and deploy")
 

@@ -36,7 +36,7 @@ def user_findings(
     """
     yield from _refused(shards, told, unlike)
     yield from _differing(told)
-    named = {DEFAULT, *(user.name for user in security.users)}
+    named = {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}
     yield from administrators(told, named)
     yield from _further(told, named)
     yield from function_writers(security)

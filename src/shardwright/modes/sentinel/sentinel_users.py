@@ -51,8 +51,7 @@ def sentinel_login(security: Security) -> Login | None:
 
     The name of the user `default` is empty. None if no password is needed.
     """
-    own = (login for user in security.others if user.role is Role.SENTINEL for login in user.logins)
-    login = next(own, security.login)
+    login = next(iter(security.member_user(Role.SENTINEL).logins), None)
     return replace(login, user="") if login is not None and login.user == DEFAULT else login
 
 
@@ -61,7 +60,7 @@ def reworded(found: Users, security: Security) -> Users:
 
     Redis 7.0 lists rights by category, and a category has fewer commands on a Sentinel than on a server.
     """
-    wanted = {user.name: " ".join(user.rules) for user in security.users}
+    wanted = {user.name: " ".join(user.rules) for user in (*security.users, *security.member_users)}
     same = (name for name in wanted if name in found and _grants(found[name].rules) == _grants(wanted[name]))
     return {**found, **{name: replace(found[name], rules=wanted[name]) for name in same}}
 

@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from shardwright.engines.acl_roles import Role
-from shardwright.model.auth_state import DEFAULT
+from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.login import Login
 from shardwright.model.secret import Secret
 from shardwright.model.server_modules import Module
@@ -225,6 +225,7 @@ class Security:
     The first fields are for the user `default`. It has no password only if all addresses are loopback, `open` is set,
     or the user is switched off. Servers accept `previous` as well, and reject `retired`; running servers may still know
     only one of these. `users` are the users in `cluster.yml`; `default` is among them only if its rights are limited.
+    `identity` tells this deployment from all others that its members can reach; empty if nothing does.
     """
 
     password: Secret | None = None
@@ -234,6 +235,8 @@ class Security:
     users: tuple[UserSpec, ...] = ()
     also_valid: tuple[Secret, ...] = ()
     also_retired: tuple[Secret, ...] = ()
+    identity: str = ""
+    has_sentinels: bool = False
 
     @property
     def default(self) -> UserSpec:
@@ -272,7 +275,26 @@ class Security:
     @property
     def replication(self) -> Login | None:
         """The login of replicas at their primaries, and of the scripts on the hosts."""
-        return next(iter(self._first(Role.REPLICATION).logins), None)
+        return next(iter(self.member_user(Role.REPLICATION).logins), None)
+
+    @property
+    def member_users(self) -> tuple[UserSpec, ...]:
+        """The users that servers have beyond those of `cluster.yml`: see `member_user`."""
+        roles = (Role.REPLICATION, Role.SENTINEL) if self.has_sentinels else (Role.REPLICATION,)
+        return tuple(user for user in map(self.member_user, roles) if user.name.startswith(MEMBER_PREFIX))
+
+    def member_user(self, role: Role) -> UserSpec:
+        """The user that replicas or Sentinels log in as.
+
+        They trust whatever answers at an address, and two deployments may share a password. So with an `identity`, they
+        get a copy of their user, under a name that the servers of any other deployment refuse.
+        """
+        user = self._first(role)
+        if role is Role.SENTINEL and user.name == DEFAULT:
+            user = self._first(Role.OPERATOR)
+        if not self.identity or not user.valid:
+            return user
+        return replace(user, name=f"{MEMBER_PREFIX}{role.value}:{self.identity}", hashes=())
 
     @property
     def logins(self) -> tuple[Login, ...]:

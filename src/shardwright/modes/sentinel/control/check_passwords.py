@@ -65,7 +65,9 @@ def _failover_rights(told: Told, security: Security) -> Iterator[Finding]:
 def _sentinel_administrators(sentinels: Survey, security: Security) -> Iterator[Finding]:
     """Whoever administers a Sentinel can send all clients to another server."""
     told = {seat: Accounts(listed_users(replies)) for seat, replies in sentinels.replies.items()}
-    return administrators(told, {DEFAULT, *(user.name for user in security.users)}, "Sentinel")
+    return administrators(
+        told, {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}, "Sentinel"
+    )
 
 
 def _logins(

@@ -14,6 +14,7 @@ from typing import Any
 
 from shardwright.adapters import run_metadata
 from shardwright.errors import PlanError
+from shardwright.model.auth_state import MEMBER_PREFIX
 from shardwright.model.secret import Secret
 from shardwright.platforms.kubernetes.control.client.api import Api, Status, if_allowed
 from shardwright.platforms.kubernetes.control.records.reconciler_status import create
@@ -53,6 +54,19 @@ def with_rotations(api: Api, spec: ClusterSpec) -> ClusterSpec:
         return spec
     cutoff = run_metadata.now().timestamp() - record.keep
     return replace(spec, security=rotating(spec.security, record.histories, deployed_users(api, spec.name), cutoff))
+
+
+def with_deployed_logins(api: Api, spec: ClusterSpec) -> ClusterSpec:
+    """The spec for a run that writes no files: without the members' own users, if an earlier release wrote the files.
+
+    Otherwise, members would log in as users that each server loses at its next start.
+    """
+    if not spec.security.member_users:
+        return spec
+    lines = if_allowed(lambda: deployed_users(api, spec.name))
+    if not lines or f"user {MEMBER_PREFIX}" in lines:
+        return spec
+    return replace(spec, security=replace(spec.security, identity=""))
 
 
 def deployed_users(api: Api, cluster: str) -> str:
