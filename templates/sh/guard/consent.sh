@@ -6,7 +6,7 @@
 allow() { # PORT
     paths "$1"
     check_owner
-    if server_runs; then
+    if server_runs; then # only root can see that of a server in systemd's sandbox
         as_user rm -f "$allowed"
         tell "the server on port $1 is running, so there is nothing to allow; if a later start waits, run this again then"
         return 0

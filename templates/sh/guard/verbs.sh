@@ -6,7 +6,7 @@ verb=${1-}
 [ $# -gt 1 ] || verb=
 choose_switch
 case $switch_by:$verb in
-nothing:* | *: | *:adopt | *:keep | *:moved | *:nodes | *:running | *:restore) ;; # these need root's files, and use `as_user`
+nothing:* | *: | *:adopt | *:allow | *:keep | *:moved | *:nodes | *:running | *:restore) ;; # these need root, and use `as_user`
 *) now='exec' as_user sh "$0" "$@" ;;
 esac
 case $verb in
