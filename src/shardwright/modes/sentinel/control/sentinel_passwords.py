@@ -152,7 +152,7 @@ def _carry_out(phase: Phase, found: Survey, topology: Topology, context: RunCont
         # An adopted Sentinel has no other file than the one that it writes itself.
         if unsaved and not rotation.writes_files:
             text = f"'{phase.name}' was not saved, so a restart would undo it: {'; '.join(unsaved)}"
-            hint = "fix the cause, and send each of them  SENTINEL FLUSHCONFIG  before you run the same command again"
+            hint = "fix the cause, and send each of them SENTINEL FLUSHCONFIG; then run the same command again"
             raise ApplyError("step-refused", text, hint=hint)
 
 
