@@ -76,3 +76,22 @@ def test_they_get_the_passwords_and_rights_of_new_users_and_lose_the_old_ones(ma
             assert not logs_in(machine.address, port, PASSWORD, user)
     assert "+@all" not in machine.at(machine.ports[0]).acl_getuser(REPLICA)["categories"]
     assert machine.deploy()["changed"] == "False"
+
+
+@releases(long=("valkey-9.1", "redis-7.0"))
+def test_the_users_of_a_former_namespace_are_switched_off(machine: Machine) -> None:
+    """Nothing else would ever retire their passwords."""
+    machine.identity = "ha.a"
+    machine.start()
+    machine.deploy()
+    machine.started = dict  # a restart would hide what the running servers have kept
+    machine.identity = "ha.b"
+    machine.deploy()
+
+    for port in machine.running:
+        for user in (REPLICA, SENTINEL):
+            assert not logs_in(machine.address, port, PASSWORD, user)
+    primary = machine.at(machine.primary())
+    primary.client_kill_filter(_type="replica")
+    wait_for(lambda: primary.info()["connected_slaves"] == 2, "the replicas log in again")
+    assert machine.deploy()["changed"] == "False"

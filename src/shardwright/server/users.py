@@ -41,6 +41,7 @@ def to_limit(found: Users, security: Security) -> frozenset[str]:
         # No client has these users, and `cluster.yml` has no field to retire their passwords.
         if user.name in found and found[user.name].hashes - {*hashes_of(user)}:
             names.add(user.name)
+    names.update(name for name in _former_members(security, found) if found[name].active)
     default, wanted = found[DEFAULT], security.default
     if is_limited(security) and (
         _exceeds(default, wanted) or (wanted.enabled and not (default.active and _has_rules(default, wanted)))
@@ -72,7 +73,16 @@ def set_commands(security: Security, names: Collection[str]) -> tuple[Command, .
 
 def limit_commands(security: Security, names: Collection[str]) -> tuple[Command, ...]:
     """Take from users what `cluster.yml` does not give them."""
-    return tuple(_limit(user) for user in _named(security, names))
+    commands = [acl_set_user(name, "off", "resetpass") for name in _former_members(security, names)]
+    return (*commands, *(_limit(user) for user in _named(security, names)))
+
+
+def _former_members(security: Security, names: Collection[str]) -> list[str]:
+    """Return the members' users that are out of use, as after a restore into another namespace."""
+    if not security.identity:
+        return []  # it is unknown which ones the members use
+    current = {user.name for user in security.member_users}
+    return sorted(name for name in names if name.startswith(MEMBER_PREFIX) and name not in current)
 
 
 def retire_command(user: UserSpec) -> Command:

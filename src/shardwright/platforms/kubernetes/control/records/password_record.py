@@ -7,6 +7,7 @@ pod mounts it. It has the mark of the cluster, so a removal deletes it.
 from __future__ import annotations
 
 import json
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -57,16 +58,17 @@ def with_rotations(api: Api, spec: ClusterSpec) -> ClusterSpec:
 
 
 def with_deployed_logins(api: Api, spec: ClusterSpec) -> ClusterSpec:
-    """The spec for a run that writes no files: without the members' own users, if an earlier release wrote the files.
+    """The spec for a run that writes no files: with the members' own users as the files have them, if they have any.
 
     Otherwise, members would log in as users that each server loses at its next start.
     """
     if not spec.security.member_users:
         return spec
     lines = if_allowed(lambda: deployed_users(api, spec.name))
-    if not lines or f"user {MEMBER_PREFIX}" in lines:
+    if not lines:
         return spec
-    return replace(spec, security=replace(spec.security, identity=""))
+    member = re.search(rf"^user {MEMBER_PREFIX}\w+:(\S+)", lines, re.MULTILINE)
+    return replace(spec, security=replace(spec.security, identity=member[1] if member else ""))
 
 
 def deployed_users(api: Api, cluster: str) -> str:
