@@ -90,7 +90,7 @@ def _rejected_key(host: HostSpec, error: KeyRejected) -> ObservationError:
         return host_error("host-key-unknown", host, f"{text}; the login needs {reason}", hint=ACCESS_HINT)
     hint = _new_key_hint(error.file)
     if error.fault is KeyFault.UNCERTIFIED:
-        hint = f"give it a valid certificate, or connect by a name that its certificate has; or {hint}"
+        hint = "give it a valid certificate, or connect by a name that its certificate has; or " + hint
     return host_error("host-key-unknown", host, text, hint=hint)
 
 
