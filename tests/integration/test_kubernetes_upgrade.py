@@ -18,6 +18,7 @@ from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods import Pods, import_engine, lost_writes, pods_of
 from tests.kit.sentinel_pods import MODE, SentinelPods, no_write_lost
 from tests.kit.tool_image import import_release
+from tests.kit.waiting import wait_for
 from tests.kit.writer import writing
 from tests.released.record import RELEASES, check_out
 
@@ -147,6 +148,8 @@ def test_a_helm_release_of_0_4_0_keeps_its_pods_data_names_and_values(
     kubernetes, tool_image, release_0_4_0, tmp_path: Path, mode: str
 ) -> None:
     """No server restarts, and no pod asks for more, so a full node still has room for all."""
+    # 0.4.0 would take the claims of earlier tests for those of this release, until their namespaces are gone.
+    wait_for(lambda: "Terminating" not in kubernetes.lab.kubectl("get", "namespaces"), "their end", limit=240)
     with pods_of(kubernetes.lab, tmp_path, import_engine(kubernetes.lab, tmp_path), f"helm-0-4-{mode}") as pods:
 
         def back_up(job: str) -> None:
