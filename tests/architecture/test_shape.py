@@ -92,6 +92,7 @@ def is_pure(source: str) -> bool:
         "shardwright/app/",
         "shardwright/adapters/",
         "shardwright/frontends/",
+        "shardwright/interrupts.py",
         "shardwright/parallel.py",
         *WRITERS,
         *READERS,
@@ -138,7 +139,9 @@ def test_pure_code_imports_no_module_with_effects() -> None:
     """Only the modules that put a mode together may."""
     joining = {f"shardwright/modes/{name}.py" for name in ("cluster/mode", "sentinel/mode", "run_context")}
     nodes = ((s, node) for s in SOURCES if is_pure(s) for node in ast.walk(tree(s)) if isinstance(node, ast.ImportFrom))
-    assert {s for s, node in nodes if {"control", "parallel"} & {*(node.module or "").split(".")}} == joining
+    assert {
+        s for s, node in nodes if {"control", "interrupts", "parallel"} & {*(node.module or "").split(".")}
+    } == joining
 
 
 def test_modes_import_no_hosts_and_plans_hold_no_addresses() -> None:
