@@ -20,10 +20,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from redis.crc import key_slot
-from tests.kit.clusters import Lab, client, lab
-from tests.kit.environments import CANARY, Environment
+from tests.kit.loopback.clusters import Lab, client, lab
+from tests.kit.loopback.servers import Servers, bundled_binary
 from tests.kit.ports import block
-from tests.kit.servers import Servers, bundled_binary
+from tests.kit.projects.environments import CANARY, Environment
 from tests.kit.waiting import wait_for
 
 from .common import BenchmarkError, Ran, Spread, load, run, save, table, write_section

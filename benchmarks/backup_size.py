@@ -19,8 +19,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from redis.crc import key_slot
-from tests.kit.clusters import Lab, client, lab
-from tests.kit.servers import bundled_binary
+from tests.kit.loopback.clusters import Lab, client, lab
+from tests.kit.loopback.servers import bundled_binary
 from tests.kit.waiting import wait_for
 
 from .backup import SHARDWRIGHT, SPEC, Figures, downloaded, timed, writing

@@ -18,10 +18,10 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.kit.crash_cluster import EVERYSEC, Cluster, cluster
-from tests.kit.servers import bundled_binary
+from tests.kit.loopback.crash_cluster import EVERYSEC, Cluster, cluster
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.traffic.write_gap import gap_of
 from tests.kit.waiting import wait_for
-from tests.kit.write_gap import gap_of
 
 from .common import BenchmarkError, Spread, load, save, table, write_section
 

@@ -15,7 +15,8 @@ from pathlib import Path
 
 from benchmarks.common import BenchmarkError, load, save, table, write_section
 from benchmarks.kubernetes import Figures, cell
-from tests.kit.dead_node import (
+from tests.kit.kubernetes import cluster_for_tests
+from tests.kit.pods.dead_node import (
     VALUES,
     confirming,
     dead,
@@ -26,10 +27,9 @@ from tests.kit.dead_node import (
     only_primaries_on,
     until,
 )
-from tests.kit.helm import HELM, Release
-from tests.kit.kubernetes import cluster_for_tests
-from tests.kit.pods import import_engine, lost_writes, pods_of
-from tests.kit.tool_image import import_tool
+from tests.kit.pods.deployment import import_engine, lost_writes, pods_of
+from tests.kit.pods.helm import HELM, Release
+from tests.kit.pods.tool_image import import_tool
 
 
 def main() -> None:

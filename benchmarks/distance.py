@@ -17,11 +17,11 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.kit import clusters
-from tests.kit.conditions import USUAL
-from tests.kit.distance import far_away
-from tests.kit.releases import NAMES, release
-from tests.kit.under_condition import under
+from tests.kit.conditions.distance import far_away
+from tests.kit.conditions.table import USUAL
+from tests.kit.conditions.under_condition import under
+from tests.kit.engines.releases import NAMES, release
+from tests.kit.loopback import clusters
 from tests.kit.waiting import wait_for
 
 from . import moving

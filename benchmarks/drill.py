@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
 
-from tests.kit.servers import LocalAddresses, Servers
+from tests.kit.loopback.servers import LocalAddresses, Servers
 
 from shardwright.adapters.background_load import ThreadedLoad
 from shardwright.adapters.clock import RealClock

@@ -13,9 +13,9 @@ import io
 import tempfile
 from pathlib import Path
 
-from tests.kit.certificates import Authority
+from tests.kit.loopback.servers import Servers, bundled_binary
 from tests.kit.ports import block
-from tests.kit.servers import Servers, bundled_binary
+from tests.kit.projects.certificates import Authority
 
 from .common import BenchmarkError, Spread, load, run, save, table, write_section
 

@@ -1,4 +1,4 @@
-/* With LD_PRELOAD, leads each IPv4 connection of a program through the relay of tests/kit/distance.py. */
+/* With LD_PRELOAD, leads each IPv4 connection of a program through the relay of tests/kit/conditions/distance.py. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>

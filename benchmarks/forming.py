@@ -23,7 +23,7 @@ from pathlib import Path
 
 from benchmarks.common import RESULTS, ROOT, BenchmarkError, Spread, load, save, table, write_section
 from benchmarks.judging import Judge
-from tests.kit.servers import Servers, bundled_binary
+from tests.kit.loopback.servers import Servers, bundled_binary
 
 OURS, THEIRS = "shardwright apply", "--cluster create"
 FIRST_PORT = 14_000

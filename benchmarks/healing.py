@@ -20,11 +20,11 @@ from pathlib import Path
 
 from benchmarks.common import BenchmarkError, load, save, table, write_section
 from benchmarks.kubernetes import OPEN, Figures, cell, deploy, noticed
-from tests.kit.helm import HELM, Release
 from tests.kit.kubernetes import cluster_for_tests
-from tests.kit.pods import Pods, import_engine, pods_of
-from tests.kit.reconciling import is_healed, lose_volume, members, new_clients
-from tests.kit.tool_image import import_tool
+from tests.kit.pods.deployment import Pods, import_engine, pods_of
+from tests.kit.pods.helm import HELM, Release
+from tests.kit.pods.reconciling import is_healed, lose_volume, members, new_clients
+from tests.kit.pods.tool_image import import_tool
 
 LIMIT = 180.0
 REST = 10.0

@@ -20,10 +20,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import redis
-from tests.kit.clusters import Lab, client, lab
-from tests.kit.importing import old_server, saved
-from tests.kit.releases import release
-from tests.kit.servers import bundled_binary
+from tests.kit.engines.releases import release
+from tests.kit.imports.importing import old_server, saved
+from tests.kit.loopback.clusters import Lab, client, lab
+from tests.kit.loopback.servers import bundled_binary
 
 from .checkouts import LIMIT, SPEC, Checkout, checkouts, peak_of
 from .common import BenchmarkError, Spread, load, run, save, table, write_section

@@ -23,12 +23,12 @@ from pathlib import Path
 
 from benchmarks.common import BenchmarkError, Spread, load, save, table, write_section
 from benchmarks.judging import Judge
-from tests.kit.helm import HELM, Release
 from tests.kit.kubernetes import cluster_for_tests
-from tests.kit.pods import Pods, import_engine, lost_writes, pods_of, start_by_hand
-from tests.kit.tool_image import import_tool
+from tests.kit.pods.deployment import Pods, import_engine, lost_writes, pods_of, start_by_hand
+from tests.kit.pods.helm import HELM, Release
+from tests.kit.pods.tool_image import import_tool
+from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
-from tests.kit.writer import writing
 
 OPEN = ("{password: {env: SHARDWRIGHT_PASSWORD}}", "{open: true}")
 LIMIT = 45.0

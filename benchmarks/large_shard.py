@@ -19,10 +19,10 @@ from typing import Any
 
 import redis
 from benchmarks import common
-from tests.kit.conditions import Condition, slow
+from tests.kit.conditions.slow_shards import BALLAST, KEYS, rewrite_at_once
+from tests.kit.conditions.table import Condition, slow
+from tests.kit.conditions.under_condition import Deployment, under
 from tests.kit.repeating import repeating
-from tests.kit.slow_shards import BALLAST, KEYS, rewrite_at_once
-from tests.kit.under_condition import Deployment, under
 
 RECEIVES, LOADS = "receives its copy", "loads its copy"
 SETTINGS = {"rdbcompression": "no", "auto-aof-rewrite-percentage": 0, "maxmemory": 0}

@@ -27,10 +27,10 @@ from pathlib import Path
 from typing import Any
 
 import redis
-from tests.kit import clusters
+from tests.kit.engines.releases import NAMES, release, version
+from tests.kit.loopback import clusters
+from tests.kit.loopback.servers import Servers
 from tests.kit.ports import block
-from tests.kit.releases import NAMES, release, version
-from tests.kit.servers import Servers
 from tests.kit.waiting import wait_for
 
 from shardwright.engines import engine_of

@@ -17,12 +17,12 @@ from functools import partial
 from pathlib import Path
 
 import redis
-from tests.kit.blueprint_site import connect
-from tests.kit.environments import CANARY
+from tests.kit.hosts.lab_cluster import ENGINES, Deployed
 from tests.kit.lab import Lab, LabHost
-from tests.kit.lab_cluster import ENGINES, Deployed
+from tests.kit.loopback.blueprint_site import connect
+from tests.kit.projects.environments import CANARY
+from tests.kit.traffic.write_gap import longest_gap
 from tests.kit.waiting import wait_for
-from tests.kit.write_gap import longest_gap
 
 from .common import BenchmarkError, Spread, load, save, table, write_section
 

@@ -22,8 +22,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.servers import LocalAddresses, Servers
-from tests.kit.strategies import topology
+from tests.kit.loopback.servers import LocalAddresses, Servers
+from tests.kit.simulation.strategies import topology
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport

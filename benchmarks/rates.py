@@ -22,8 +22,8 @@ from functools import partial
 from pathlib import Path
 
 import redis
-from tests.kit.releases import version
-from tests.kit.servers import LocalAddresses, Servers, bundled_binary
+from tests.kit.engines.releases import version
+from tests.kit.loopback.servers import LocalAddresses, Servers, bundled_binary
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport

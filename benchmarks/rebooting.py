@@ -20,10 +20,10 @@ from pathlib import Path
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.environments import CANARY
+from tests.kit.hosts.lab_cluster import ENGINES, Deployed
+from tests.kit.hosts.reboots import boot_ids, primaries, rebooted
 from tests.kit.lab import Lab, LabHost
-from tests.kit.lab_cluster import ENGINES, Deployed
-from tests.kit.reboots import boot_ids, primaries, rebooted
+from tests.kit.projects.environments import CANARY
 from tests.kit.waiting import wait_for
 
 from .common import BenchmarkError, load, save, table, write_section

@@ -22,9 +22,9 @@ from pathlib import Path
 
 from benchmarks.common import BenchmarkError, Spread, load, run, save, table, write_section
 from redis.crc import key_slot
-from tests.kit.environments import SHARDWRIGHT, client
+from tests.kit.hosts.lab_cluster import Deployed
 from tests.kit.lab import Lab, LabHost
-from tests.kit.lab_cluster import Deployed
+from tests.kit.projects.environments import SHARDWRIGHT, client
 from tests.kit.waiting import wait_for
 
 SHARED, STREAMED, ENCRYPTED = "shared", "streamed", "encrypted"

@@ -21,12 +21,12 @@ from pathlib import Path
 import redis
 from benchmarks.common import BenchmarkError, load, save, table, write_section
 from benchmarks.keys import fill_mixed
-from tests.kit.helm import HELM, Release
-from tests.kit.helm_backups import CLAIM, await_status, count_keys, daily, remove_with_data, write_spec
 from tests.kit.kubernetes import cluster_for_tests
 from tests.kit.lab.cgroups import CGROUPS, is_version_2
-from tests.kit.pods import Pods, import_engine, pods_of
-from tests.kit.tool_image import import_tool
+from tests.kit.pods.deployment import Pods, import_engine, pods_of
+from tests.kit.pods.helm import HELM, Release
+from tests.kit.pods.helm_backups import CLAIM, await_status, count_keys, daily, remove_with_data, write_spec
+from tests.kit.pods.tool_image import import_tool
 
 LATER = 12 * 60
 LIMIT = 600

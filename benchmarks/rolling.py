@@ -27,9 +27,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from tests.kit.accounting import TransportClient, Writer
-from tests.kit.servers import LocalAddresses, Server, Servers, bundled_binary
-from tests.kit.servers_supervisor import ServersSupervisor
+from tests.kit.loopback.servers import LocalAddresses, Server, Servers, bundled_binary
+from tests.kit.loopback.servers_supervisor import ServersSupervisor
+from tests.kit.traffic.accounting import TransportClient, Writer
 
 from shardwright.adapters.clock import RealClock
 from shardwright.adapters.resp import RespTransport

@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import redis
-from tests.kit.environments import CANARY, Environment
 from tests.kit.ports import block
-from tests.kit.writer import Told, writing
+from tests.kit.projects.environments import CANARY, Environment
+from tests.kit.traffic.writer import Told, writing
 
 from .common import BenchmarkError, Spread, load, save, table, write_section
 

@@ -15,11 +15,11 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from tests.kit.releases import version
-from tests.kit.sentinels import PASSWORD, Machine, machine_in
-from tests.kit.servers import bundled_binary
+from tests.kit.engines.releases import version
+from tests.kit.loopback.sentinels import PASSWORD, Machine, machine_in
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
-from tests.kit.writer import writing
 
 from .common import Spread, load, save, table, write_section
 

@@ -18,7 +18,7 @@ from tests.kit.lab import Lab
 from tests.kit.lab.common import run as must_run
 from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.network import network_of
-from tests.kit.servers import bundled_binary
+from tests.kit.loopback.servers import bundled_binary
 
 from shardwright.spec.model.mounts import NFS_OPTIONS
 

@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 import redis
-from tests.kit.clusters import Lab, client, lab
+from tests.kit.loopback.clusters import Lab, client, lab
 from tests.kit.waiting import wait_for
 
 from .backup import writing

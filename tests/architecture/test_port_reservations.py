@@ -3,8 +3,8 @@
 import subprocess
 import sys
 
-from tests.kit.environments import ROOT
 from tests.kit.ports import block
+from tests.kit.projects.environments import ROOT
 
 
 def test_another_run_does_not_get_a_reserved_block(tmp_path):

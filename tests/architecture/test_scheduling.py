@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 STORY = """
 import pytest

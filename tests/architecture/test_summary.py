@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 PASSED = '<testcase classname="hosts" name="one"/>'
 SKIPPED = '<testcase classname="hosts" name="two"><skipped message="it needs root"/></testcase>'

@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from tests.kit.environments import watched_arguments
+from tests.kit.projects.environments import watched_arguments
 from tests.kit.waiting import wait_for
 
 DAEMON = ("env", "-i", "setsid", "--fork")

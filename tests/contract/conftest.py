@@ -7,9 +7,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from tests.kit.bench import Bench, FakeBench, RealBench, Release, servers
+from tests.kit.engines.releases import RELEASES, release_or_skip
+from tests.kit.loopback.bench import Bench, FakeBench, RealBench, Release, servers
 from tests.kit.ports import block
-from tests.kit.releases import RELEASES, release_or_skip
 
 MakeBench = Callable[..., Bench]
 KINDS = [

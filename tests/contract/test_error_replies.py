@@ -6,7 +6,7 @@ import socket
 
 import pytest
 from tests.contract.conftest import KINDS, MakeBench
-from tests.kit.bench import Bench, RealBench
+from tests.kit.loopback.bench import Bench, RealBench
 
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.modes.cluster.control.observation.observe import observe

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 from tests.contract.conftest import IMPORTING, MakeBench
-from tests.kit.accounting import TransportClient, Writer
-from tests.kit.bench import Bench
+from tests.kit.loopback.bench import Bench
+from tests.kit.traffic.accounting import TransportClient, Writer
 
 from shardwright.model.wire import ReplyError, Silence
 from shardwright.modes.cluster.observation import Health, PeerView, Role

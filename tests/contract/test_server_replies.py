@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 from tests.contract.conftest import Workshop
-from tests.kit.bench import Bench, Release
-from tests.kit.releases import RELEASES
+from tests.kit.engines.releases import RELEASES
+from tests.kit.loopback.bench import Bench, Release
 
 from shardwright.modes.replication.control.batch_digests import scan
 from shardwright.modes.replication.control.key_digests import summaries

@@ -20,7 +20,7 @@ def test_each_verb_has_a_row() -> None:
 
 
 def test_each_row_names_one_real_test_that_is_not_long() -> None:
-    rows = re.findall(r"\| `(\w+/\w+\.py)` \| `(\w+)` \|$", TABLE, re.MULTILINE)
+    rows = re.findall(r"\| `([\w/]+/\w+\.py)` \| `(\w+)` \|$", TABLE, re.MULTILINE)
     assert len(rows) == len(first_cells(TABLE))
     words = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "engine or lab or kubernetes"]
     files = sorted({f"tests/{file}" for file, _ in rows})

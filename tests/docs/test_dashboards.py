@@ -24,8 +24,8 @@ from tests.docs.test_alerts import (
     sample,
     without,
 )
-from tests.kit.grafana import DASHBOARDS, Json, dashboard, filled, panels, words
-from tests.kit.grafana_schema import grafana_schema
+from tests.kit.monitoring.grafana import DASHBOARDS, Json, dashboard, filled, panels, words
+from tests.kit.monitoring.grafana_schema import grafana_schema
 
 UPDATE = "SHARDWRIGHT_UPDATE_GOLDEN=1 scripts/test tests/docs/test_dashboards.py"
 NAMES = ("overview", "server")

@@ -7,7 +7,7 @@ import re
 
 from click.testing import CliRunner
 from tests.docs.pages import ROOT
-from tests.kit.incidents import PAGE, lines_of
+from tests.kit.hints.incidents import PAGE, lines_of
 
 from shardwright.frontends.cli import main
 from shardwright.report.causes import CAUSES

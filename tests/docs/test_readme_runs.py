@@ -25,12 +25,12 @@ README = ROOT / "README.md"
 FIRST_RUN = Path(__file__).with_name("first_run.txt")
 MAIN = "pyinfra -y inventories/local/inventory.py deploy/cluster.py"
 SHOWN = "/home/you/shardwright"
-OWN_PROJECT = "tests/integration/test_own_project_lab.py runs it on real hosts"
+OWN_PROJECT = "tests/integration/pyinfra/test_own_project_lab.py runs it on real hosts"
 NOT_RUN = {
     "scripts/demo": "makes .venv and runs MAIN; MAIN is run here",
     "scripts/test --quick": "a part of scripts/test",
     "scripts/test": "runs this very test",
-    "pip install .": "tests/integration/test_own_project_lab.py installs the wheel",
+    "pip install .": "tests/integration/pyinfra/test_own_project_lab.py installs the wheel",
     "pyinfra --dry inventory.py deploy.py": OWN_PROJECT,
     "pyinfra -y inventory.py deploy.py": OWN_PROJECT,
     "shardwright backup cache.yml --to /backups": OWN_PROJECT,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.kit.releases import release_or_skip
+from tests.kit.engines.releases import release_or_skip
 
 from shardwright.modes.cluster.control import run
 

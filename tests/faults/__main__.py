@@ -12,8 +12,8 @@ from pathlib import Path
 from tests.faults import engines, sandbox
 from tests.faults.faults import BAD_DISKS, FAULTS, SECOND_FAULTS, VICTIMS
 from tests.faults.rounds import CHANGES, Series
-from tests.kit.conditions import CONDITIONS, USUAL
-from tests.kit.releases import Missing
+from tests.kit.conditions.table import CONDITIONS, USUAL
+from tests.kit.engines.releases import Missing
 
 
 def parse():

@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.faults.wire import Connection, Refusal
-from tests.kit.conditions import USUAL
+from tests.kit.conditions.table import USUAL
 from tests.kit.processes import kill_working_in
 
 NAME = "faults"

@@ -6,7 +6,7 @@ import os
 import shutil
 from dataclasses import replace
 
-from tests.kit.releases import CACHE, release
+from tests.kit.engines.releases import CACHE, release
 
 from shardwright.platforms.hosts.bundle.archive import describe, read_bundle, write_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle

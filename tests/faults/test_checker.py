@@ -8,7 +8,7 @@ import sys
 import pytest
 from tests.faults.checker import Value, compare_history
 from tests.faults.history import Outcome, Write
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 LIST, SET, LASTING = "{w1}:list:0:", "{w1}:set:0:", "{w1}:lasting:0:a"
 REFUSED, UNKNOWN, ACKNOWLEDGED, CONFIRMED, EXCUSED = Outcome

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 from tests.faults import engines, sandbox
-from tests.kit.environments import ROOT
-from tests.kit.releases import Missing
+from tests.kit.engines.releases import Missing
+from tests.kit.projects.environments import ROOT
 
 pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(1800)]
 PATIENT = "--node-timeout 30"

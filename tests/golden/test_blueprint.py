@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from tests.golden.test_guard import header_of
-from tests.kit.specs import SPECS, blueprint_of
+from tests.kit.projects.specs import SPECS, blueprint_of
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource
 

@@ -8,7 +8,7 @@ import re
 
 import pytest
 import yaml
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 from shardwright.engines.known_modules import IN_IMAGES, KNOWN
 from shardwright.spec.checks.kubernetes import MEANINGLESS

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.kit.pod_specs import SPEC, pods
-from tests.kit.specs import BUNDLE
+from tests.kit.pods.pod_specs import SPEC, pods
+from tests.kit.projects.specs import BUNDLE
 
 from shardwright.app.environment import Environment
 from shardwright.platforms.hosts.blueprint.build import blueprint

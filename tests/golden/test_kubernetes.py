@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from tests.kit.pod_specs import pods
+from tests.kit.pods.pod_specs import pods
 
 GOLDEN = Path(__file__).parent / "kubernetes" / "cache.yaml"
 

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.kit.adopting import KEPT, VARIABLE, adopt, made_by_hand, settled
-from tests.kit.backups import PASSWORD
-from tests.kit.clusters import lab, nodes_of
-from tests.kit.hints import advised
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.backups.commands import PASSWORD
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.adopting import KEPT, VARIABLE, adopt, made_by_hand, settled
+from tests.kit.loopback.clusters import lab, nodes_of
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]

@@ -6,10 +6,10 @@ import re
 from pathlib import Path
 
 import pytest
-from tests.kit.configured import at, configured
-from tests.kit.environments import Environment
-from tests.kit.hints import advised
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.configured import at, configured
+from tests.kit.projects.environments import Environment
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]
 

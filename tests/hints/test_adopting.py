@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.kit.adopting import KEPT, PASSWORD, adopt, made_by_hand, settled
-from tests.kit.clusters import Lab, lab, nodes_of
-from tests.kit.hints import advised
+from tests.kit.hints.advice import advised
+from tests.kit.loopback.adopting import KEPT, PASSWORD, adopt, made_by_hand, settled
+from tests.kit.loopback.clusters import Lab, lab, nodes_of
 from tests.kit.waiting import wait_for
 
 from shardwright.frontends.cli import main

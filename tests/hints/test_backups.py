@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.backups import PASSWORD, Site, backed_up, program
-from tests.kit.clusters import lab
-from tests.kit.hints import advised
+from tests.kit.backups.commands import PASSWORD, Site, backed_up, program
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.clusters import lab
 from tests.kit.repeating import repeating
-from tests.kit.typed_lines import prints, succeeds
 
 pytestmark = pytest.mark.engine
 KEYS = {f"k{n}": b"saved" for n in range(12)}

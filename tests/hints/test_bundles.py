@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.kit.backups import program
-from tests.kit.debian_archive import OTHER, OWN, Archive, archive_in, libraries_of
-from tests.kit.hints import DEPLOY, HERE, advised
-from tests.kit.quick_project import QuickProject, project_in
-from tests.kit.releases import release_or_skip, version
-from tests.kit.servers import bundled_binary
+from tests.kit.backups.commands import program
+from tests.kit.engines.debian_archive import OTHER, OWN, Archive, archive_in, libraries_of
+from tests.kit.engines.releases import release_or_skip, version
+from tests.kit.hints.advice import DEPLOY, HERE, advised
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.projects.quick_project import QuickProject, project_in
 
 from shardwright.platforms.hosts.bundle.archive import describe, read_manifest, write_bundle
 from shardwright.platforms.hosts.bundle.lookup import default_bundle

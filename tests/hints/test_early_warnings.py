@@ -13,9 +13,9 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.kit.hints import DEPLOY, VERIFY, Project, advised
+from tests.kit.failures.oom_killer import limited
+from tests.kit.hints.advice import DEPLOY, VERIFY, Project, advised
 from tests.kit.lab.cgroups import anonymous_memory, limit_memory
-from tests.kit.oom_killer import limited
 from tests.kit.ports import block
 
 pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(300)]

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.clusters import HastyClock
-from tests.kit.environments import CANARY, client
-from tests.kit.local_cluster import claimed
-from tests.kit.sentinels import machine_in
-from tests.kit.servers import bundled_binary
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.clusters import HastyClock
+from tests.kit.loopback.sentinels import machine_in
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.projects.environments import CANARY, client
+from tests.kit.projects.local_cluster import claimed
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError

@@ -18,13 +18,13 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from tests.hints.test_full_disk import MIB, fill_up, small_disk
-from tests.kit.certificates import Authority, expiring
-from tests.kit.clusters import lab, nodes_of
-from tests.kit.environments import CANARY, NEXT, client
-from tests.kit.hints import advised
-from tests.kit.incidents import on_page
-from tests.kit.local_cluster import Local, claimed, read_until
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.hints.advice import advised
+from tests.kit.hints.incidents import on_page
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.clusters import lab, nodes_of
+from tests.kit.projects.certificates import Authority, expiring
+from tests.kit.projects.environments import CANARY, NEXT, client
+from tests.kit.projects.local_cluster import Local, claimed, read_until
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]

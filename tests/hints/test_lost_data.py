@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.environments import CANARY, client
-from tests.kit.hints import advised
-from tests.kit.local_cluster import Local, claimed, read_until
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.projects.environments import CANARY, client
+from tests.kit.projects.local_cluster import Local, claimed, read_until
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.environments import CANARY, client
-from tests.kit.hints import advised
-from tests.kit.local_cluster import claimed
-from tests.kit.typed_lines import succeeds
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import succeeds
+from tests.kit.projects.environments import CANARY, client
+from tests.kit.projects.local_cluster import claimed
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]

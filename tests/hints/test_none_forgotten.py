@@ -1,6 +1,6 @@
 """Each code whose hint has a command or an option is followed by a test.
 
-A test follows a hint if it gives the code to `advised` or `Case` of `tests/kit/hints.py`. For all hints,
+A test follows a hint if it gives the code to `advised` or `Case` of `tests/kit/hints/advice.py`. For all hints,
 `tests/unit/report/test_hints.py` checks that the parser accepts them.
 """
 
@@ -24,19 +24,23 @@ ELSEWHERE = {
     f"{TYPED}::test_doing_what_the_hint_says_ends_the_problem": "spec-missing environment-exists drill-unconfirmed",
     f"{TYPED}::test_hints_lead_from_servers_that_do_not_run_to_the_deploy": "server-unreachable servers-not-running",
     f"{TYPED}::test_the_option_of_the_hint_allows_what_was_refused": " ".join(CONSENTS),
-    "engine/test_sentinel_mutations.py::"
+    "engine/sentinel/test_sentinel_mutations.py::"
     "test_a_replica_at_a_wrong_address_is_found_and_the_hint_repairs_it": "address-differs",
-    "integration/test_ansible_lab.py::test_each_failure_has_its_code_and_can_be_repaired": "sudo-refused",
-    "integration/test_edits_lab.py::test_another_user": "user-changed",
-    "integration/test_firewall_lab.py::test_one_server_behind_ufw": "drift-firewall",
-    "integration/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": "data-path-changed",
-    "integration/test_hosts_local.py::test_damaged_data_is_kept_aside_and_given_back_by_another_member": "data-damaged",
-    "integration/test_inventory_lab.py::test_sentinels_from_a_pyinfra_inventory": "host-vanished",
-    "integration/test_two_sites_lab.py::test_the_hint_gives_each_shard_its_second_site": "domain-shared",
-    "integration/test_shared_backups.py::test_each_keeps_and_gets_its_own_backups": "backup-of-another",
-    "integration/test_newest_copy.py::"
+    "integration/ansible/test_ansible_lab.py::test_each_failure_has_its_code_and_can_be_repaired": "sudo-refused",
+    "integration/deploy/test_edits_lab.py::test_another_user": "user-changed",
+    "integration/network/test_firewall_lab.py::test_one_server_behind_ufw": "drift-firewall",
+    "integration/deploy/test_hosts_local.py::test_a_cluster_is_moved_to_other_paths_as_the_refusal_says": (
+        "data-path-changed"
+    ),
+    "integration/deploy/test_hosts_local.py::test_damaged_data_is_kept_aside_and_given_back_by_another_member": (
+        "data-damaged"
+    ),
+    "integration/pyinfra/test_inventory_lab.py::test_sentinels_from_a_pyinfra_inventory": "host-vanished",
+    "integration/data_safety/test_two_sites_lab.py::test_the_hint_gives_each_shard_its_second_site": "domain-shared",
+    "integration/backup/test_shared_backups.py::test_each_keeps_and_gets_its_own_backups": "backup-of-another",
+    "integration/data_safety/test_newest_copy.py::"
     "test_replicas_take_over_from_all_silent_primaries_and_these_follow_later": "shard-data",
-    "integration/test_kubernetes_architectures.py::"
+    "integration/kubernetes/test_architectures.py::"
     "test_a_node_with_another_architecture_gets_its_engine_by_the_command_of_the_hint": "node-architecture",
 }
 
@@ -44,7 +48,7 @@ ELSEWHERE = {
 def read_by_tests() -> set[str]:
     """The codes that tests give to `advised` or `Case`."""
     sources = (file.read_text(encoding="utf-8") for file in (ROOT / "tests").rglob("test_*.py"))
-    nodes = (node for source in sources if "tests.kit.hints" in source for node in ast.walk(ast.parse(source)))
+    nodes = (node for source in sources if "tests.kit.hints.advice" in source for node in ast.walk(ast.parse(source)))
     calls = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) in ("advised", "Case"))
     return {str(call.args[0].value) for call in calls if isinstance(call.args[0], ast.Constant)}
 

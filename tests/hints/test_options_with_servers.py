@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import logs_in
-from tests.kit.hints import DEPLOY, HERE, advised
-from tests.kit.quick_project import QuickProject, project_in
-from tests.kit.releases import release_or_skip
-from tests.kit.servers import bundled_binary
+from tests.kit.engines.releases import release_or_skip
+from tests.kit.hints.advice import DEPLOY, HERE, advised
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.projects.environments import logs_in
+from tests.kit.projects.quick_project import QuickProject, project_in
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]
 

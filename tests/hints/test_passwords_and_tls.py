@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.certificates import Authority, openssl, served_certificate
-from tests.kit.environments import CANARY, NEXT, client, logs_in
-from tests.kit.hints import advised
-from tests.kit.killed_backup import listener
-from tests.kit.local_cluster import Local, claimed
-from tests.kit.metrics import EXPORTER, scrape
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.backups.killed_backup import listener
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.monitoring.metrics import EXPORTER, scrape
+from tests.kit.projects.certificates import Authority, openssl, served_certificate
+from tests.kit.projects.environments import CANARY, NEXT, client, logs_in
+from tests.kit.projects.local_cluster import Local, claimed
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]
 DEPLOY, VERIFY = "shardwright deploy .", "shardwright verify ."

@@ -9,11 +9,11 @@ from contextlib import contextmanager
 
 import pytest
 import redis
-from tests.kit.backups import PASSWORD, Site
-from tests.kit.clusters import client, lab, nodes_of, port_of
-from tests.kit.hand_over import hand_over
-from tests.kit.hints import advised
-from tests.kit.typed_lines import prints, succeeds
+from tests.kit.backups.commands import PASSWORD, Site
+from tests.kit.hints.advice import advised
+from tests.kit.hints.typed_lines import prints, succeeds
+from tests.kit.loopback.clusters import client, lab, nodes_of, port_of
+from tests.kit.loopback.hand_over import hand_over
 from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError

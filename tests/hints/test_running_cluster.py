@@ -8,9 +8,9 @@ from contextlib import suppress
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.kit.environments import logs_in
-from tests.kit.hints import DEPLOY, DRIFT, HERE, VERIFY, Case, Project
+from tests.kit.hints.advice import DEPLOY, DRIFT, HERE, VERIFY, Case, Project
 from tests.kit.ports import block
+from tests.kit.projects.environments import logs_in
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 import redis
-from tests.kit.clusters import client
-from tests.kit.hints import DEPLOY, HERE, VERIFY, advised
-from tests.kit.quick_project import QuickProject, project_in
-from tests.kit.sentinels import FAILOVER_LIMIT, OPTIONS, PASSWORD
+from tests.kit.hints.advice import DEPLOY, HERE, VERIFY, advised
+from tests.kit.loopback.clusters import client
+from tests.kit.loopback.sentinels import FAILOVER_LIMIT, OPTIONS, PASSWORD
+from tests.kit.projects.quick_project import QuickProject, project_in
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(400)]

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.kit.hints import advised
-from tests.kit.local_cluster import claimed
+from tests.kit.hints.advice import advised
+from tests.kit.projects.local_cluster import claimed
 
 from shardwright.frontends.cli import main
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.kit.hints import DEPLOY, HERE, advised
-from tests.kit.quick_project import QuickProject, project_in
+from tests.kit.hints.advice import DEPLOY, HERE, advised
+from tests.kit.projects.quick_project import QuickProject, project_in
 
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 DRY = f"{DEPLOY} --dry"

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from zlib import crc32
 
 import pytest
-from tests.kit.environments import ROOT
 from tests.kit.kubernetes import KubernetesCluster, cluster_for_tests
 from tests.kit.lab import Lab
-from tests.kit.tool_image import import_tool
+from tests.kit.pods.tool_image import import_tool
+from tests.kit.projects.environments import ROOT
 
 
 @pytest.fixture(scope="module")

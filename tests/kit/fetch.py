@@ -12,10 +12,12 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 import pytest
-from tests.kit import clients, modules, official_images, releases
-from tests.kit.grafana_schema import grafana_schema
+from tests.kit import clients
+from tests.kit.engines import modules, releases
 from tests.kit.lab import Lab, LabError, Unavailable, disk, guest, root, rpms
 from tests.kit.lab.added_layers import PREINSTALLED, STAND_IN, STAND_IN_DNF5
+from tests.kit.monitoring.grafana_schema import grafana_schema
+from tests.kit.pods import official_images
 
 
 def needs(long: bool) -> Iterator[tuple[str, Callable[[], object]]]:

@@ -21,11 +21,11 @@ INDEPENDENT = (
     "tests/engine/",
     "tests/properties/",
     "tests/simulation/",
-    "tests/integration/test_conditions.py",
-    "tests/integration/test_hosts_lab.py",
-    "tests/integration/test_kubernetes_kills.py",
-    "tests/integration/test_way_back.py::test_the_way_back_of_a_cluster",
-    "tests/integration/test_way_back.py::test_the_way_back_with_sentinels",
+    "tests/integration/conditions/test_conditions.py",
+    "tests/integration/deploy/test_hosts_lab.py",
+    "tests/integration/kubernetes/test_kills.py",
+    "tests/integration/deploy/test_way_back.py::test_the_way_back_of_a_cluster",
+    "tests/integration/deploy/test_way_back.py::test_the_way_back_with_sentinels",
 )
 """Here, each class is a group, and so is each test outside of a class. They have no fixed ports or names of labs."""
 

@@ -9,7 +9,7 @@ from functools import cache
 from hypothesis import assume, given
 from hypothesis import strategies as st
 from tests.kit.examples import examples
-from tests.kit.stepwise import Stepwise
+from tests.kit.simulation.stepwise import Stepwise
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import NodeId

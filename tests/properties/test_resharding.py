@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.kit.examples import examples
 from tests.kit.fake_cluster.pods import FakePods
-from tests.kit.stepwise import Stepwise
+from tests.kit.simulation.stepwise import Stepwise
 
 from shardwright.errors import PlanError
 from shardwright.model.plan import Plan, Replicate, Step

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.kit.examples import examples
 from tests.kit.fake_cluster.server import FakeServer
-from tests.kit.stepwise import Stepwise
+from tests.kit.simulation.stepwise import Stepwise
 from tests.properties.test_planning import steps_of
 
 from shardwright.model.plan import Failover, Plan, Restart, Until

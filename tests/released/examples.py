@@ -9,11 +9,11 @@ import sys
 
 import redis
 import yaml
-from tests.kit import old_setups
+from tests.kit.engines.modules import build_module
+from tests.kit.hosts import old_setups
 from tests.kit.kubernetes.api_server import api_server
 from tests.kit.lab import Lab
-from tests.kit.modules import build_module
-from tests.kit.servers import bundled_binary
+from tests.kit.loopback.servers import bundled_binary
 from tests.kit.waiting import wait_for
 from tests.released.project import ENGINE, IMPORTED, KEYS, MAIN, PASSWORD, PATCH
 

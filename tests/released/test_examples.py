@@ -12,10 +12,10 @@ from types import SimpleNamespace
 import pytest
 import redis
 from redis.crc import key_slot
-from tests.kit import specs
 from tests.kit.fake_cluster.clock import VirtualClock
-from tests.kit.helm import HELM, needs_helm
-from tests.kit.servers import bundled_binary
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.pods.helm import HELM, needs_helm
+from tests.kit.projects import specs
 from tests.released.examples import build_modules
 from tests.released.project import IMPORTED, KEYS, PASSWORD, PLACE, objects, since, unpack
 from tests.released.readers import api_with, lacking, serving, shell_output

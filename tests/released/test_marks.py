@@ -5,7 +5,7 @@ import json
 from pathlib import Path
 
 import pytest
-from tests.kit.helm import HELM, needs_helm
+from tests.kit.pods.helm import HELM, needs_helm
 from tests.released.marks import GUARDED_PORTS, RESTORE, SOME_KEYS
 from tests.released.project import KEYS, PLACE, objects, since, unpack
 from tests.released.readers import api_with, disk_of, lacking, only, serving

@@ -5,7 +5,7 @@ from typing import get_args
 
 import pytest
 import yaml
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 from tests.released.project import MAIN, VERSIONS, helm_values, released, unpack
 
 from shardwright.frontends.ansible.runs import option_names, variable_of

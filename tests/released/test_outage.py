@@ -6,7 +6,7 @@ import shlex
 from dataclasses import replace
 
 import pytest
-from tests.kit import specs
+from tests.kit.projects import specs
 from tests.released.outage import LOST_KEY, OUTAGE_PORTS
 from tests.released.project import KEYS, since, unpack
 from tests.released.readers import api_with, disk_of, only, serving, shell_output

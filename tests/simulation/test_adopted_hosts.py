@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from tests.kit.accounting import FakeClient
-from tests.kit.simulations import deploy, servers_for
+from tests.kit.simulation.simulations import deploy, servers_for
+from tests.kit.traffic.accounting import FakeClient
 
 from shardwright.app.environment import topology_of
 from shardwright.model.plan import Phase, Replicate, Until

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.simulations import deploy, judge
+from tests.kit.simulation.simulations import deploy, judge
 
 from shardwright.app.environment import read, topology_of
 from shardwright.errors import PlanError

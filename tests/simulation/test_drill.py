@@ -7,11 +7,11 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from tests.kit.accounting import FakeClient
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
-from tests.kit.simulations import CALM, judge
-from tests.kit.strategies import Network
+from tests.kit.simulation.simulations import CALM, judge
+from tests.kit.simulation.strategies import Network
+from tests.kit.traffic.accounting import FakeClient
 from tests.simulation.test_running_cluster import THREE, quick, running
 
 from shardwright.errors import ApplyError, PlanError

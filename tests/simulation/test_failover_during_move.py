@@ -9,11 +9,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 import pytest
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
-from tests.kit.simulations import deploy, judge
-from tests.kit.strategies import topology
-from tests.kit.transports import Wrapping
+from tests.kit.simulation.simulations import deploy, judge
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_running_cluster import quick, running
 
 from shardwright.errors import PlanError

@@ -5,8 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.simulations import deploy, servers_for
-from tests.kit.strategies import topology
+from tests.kit.simulation.simulations import deploy, servers_for
+from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import ObservationError
 from shardwright.modes.cluster.control.phases.outlast_ban import forgotten_by

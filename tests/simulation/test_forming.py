@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from tests.kit.examples import examples
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import deploy, interrupted, judge, servers_for, shape, watch_owners
-from tests.kit.strategies import MODES, Fault, Network, faults, networks, topologies, topology
+from tests.kit.simulation.simulations import deploy, interrupted, judge, servers_for, shape, watch_owners
+from tests.kit.simulation.strategies import MODES, Fault, Network, faults, networks, topologies, topology
 
 from shardwright.errors import ApplyError
 from shardwright.modes.cluster.control.converge import converge

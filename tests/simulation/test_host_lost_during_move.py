@@ -7,14 +7,14 @@ from dataclasses import replace
 
 import pytest
 from redis.crc import key_slot
-from tests.kit.accounting import TransportClient
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
-from tests.kit.hints import advised
-from tests.kit.promotions import promote_newest
-from tests.kit.simulations import deploy, judge
-from tests.kit.strategies import topology
-from tests.kit.transports import Wrapping
+from tests.kit.hints.advice import advised
+from tests.kit.loopback.promotions import promote_newest
+from tests.kit.simulation.simulations import deploy, judge
+from tests.kit.simulation.strategies import topology
+from tests.kit.traffic.accounting import TransportClient
 from tests.simulation.test_failover_during_move import THREE, lost, write
 from tests.simulation.test_running_cluster import quick, running
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.simulations import deploy, servers_for
-from tests.kit.specs import lab
+from tests.kit.projects.specs import lab
+from tests.kit.simulation.simulations import deploy, servers_for
 
 from shardwright.app.environment import Environment, topology_of
 from shardwright.app.request import Request

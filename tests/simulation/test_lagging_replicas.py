@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from tests.kit.accounting import TransportClient
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
-from tests.kit.simulations import judge
+from tests.kit.simulation.simulations import judge
+from tests.kit.traffic.accounting import TransportClient
 from tests.simulation.test_running_cluster import THREE, quick, running
 
 from shardwright.errors import ApplyError

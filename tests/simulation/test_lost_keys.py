@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.kit.strategies import topology
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_running_cluster import quick, running
 

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 import pytest
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster import failover
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.wire import Message, Peer
-from tests.kit.simulations import judge
-from tests.kit.strategies import topology
-from tests.kit.transports import Wrapping
+from tests.kit.simulation.simulations import judge
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_running_cluster import quick, running, writing
 
 from shardwright.model.seat import Seat

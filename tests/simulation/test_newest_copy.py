@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
-from tests.kit.bad_days import BadDay, Killed, days
+from tests.kit.failures.bad_days import BadDay, Killed, days
 
 from shardwright.adapters.clock import RealClock
 from shardwright.app.data_safety import recovery

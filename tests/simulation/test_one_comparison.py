@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.kit.strategies import topology
-from tests.kit.transports import Wrapping
+from tests.kit.failures.transports import Wrapping
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_failover_during_move import write
 from tests.simulation.test_running_cluster import quick, running
 

@@ -14,8 +14,8 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
-from tests.kit.simulations import judge, servers_for
-from tests.kit.strategies import MODES, Fault, topology
+from tests.kit.simulation.simulations import judge, servers_for
+from tests.kit.simulation.strategies import MODES, Fault, topology
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
 from shardwright.model.saved_plan import SavedPlan

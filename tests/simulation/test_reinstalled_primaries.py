@@ -1,6 +1,6 @@
 """A primary is reinstalled, and each of its replicas runs, restarts, or loses its data, too. Every combination is tried.
 
-The tests hold empty servers as the guard does. `tests/engine/test_lost_data.py` shows that on real servers.
+The tests hold empty servers as the guard does. `tests/engine/data_safety/test_lost_data.py` shows that on real servers.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from contextlib import suppress
 from itertools import combinations_with_replacement, count
 
 import pytest
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import deploy, judge, planned
-from tests.kit.strategies import topology
-from tests.kit.transports import Wrapping
+from tests.kit.simulation.simulations import deploy, judge, planned
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_running_cluster import quick, running
 

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import deploy, judge
-from tests.kit.strategies import topology
+from tests.kit.simulation.simulations import deploy, judge
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_reinstalled_primaries import KEYS, meet_fate
 from tests.simulation.test_running_cluster import quick, running

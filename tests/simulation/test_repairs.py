@@ -8,11 +8,11 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from tests.kit.examples import examples
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import is_effect
-from tests.kit.simulations import CALM, judge, planned, servers_for
-from tests.kit.strategies import Network, networks, topology
-from tests.kit.transports import Wrapping
+from tests.kit.simulation.simulations import CALM, judge, planned, servers_for
+from tests.kit.simulation.strategies import Network, networks, topology
 from tests.simulation.test_running_cluster import quick, running
 
 from shardwright.errors import ApplyError

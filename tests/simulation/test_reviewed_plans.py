@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from tests.kit.simulations import judge, servers_for
-from tests.kit.strategies import topology
+from tests.kit.simulation.simulations import judge, servers_for
+from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import PlanError
 from shardwright.model.saved_plan import SavedPlan

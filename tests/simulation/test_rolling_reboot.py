@@ -9,11 +9,11 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.accounting import FakeClient, Writer
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import deploy, judge
-from tests.kit.strategies import topology
+from tests.kit.simulation.simulations import deploy, judge
+from tests.kit.simulation.strategies import topology
+from tests.kit.traffic.accounting import FakeClient, Writer
 
 from shardwright.app.executor import execute
 from shardwright.app.reboot.resume import Task, earlier_turns

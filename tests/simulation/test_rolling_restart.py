@@ -7,12 +7,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
-from tests.kit.accounting import FakeClient, Writer
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
-from tests.kit.simulations import CALM, deploy, judge
-from tests.kit.strategies import Network, topology
+from tests.kit.simulation.simulations import CALM, deploy, judge
+from tests.kit.simulation.strategies import Network, topology
+from tests.kit.traffic.accounting import FakeClient, Writer
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.saved_plan import SavedPlan

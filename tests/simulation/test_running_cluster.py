@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.kit.accounting import Account, FakeClient, TransportClient, Writer
 from tests.kit.examples import examples
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
-from tests.kit.simulations import CALM, deploy, judge, planned, servers_for, watch_owners
-from tests.kit.strategies import Network, networks, topologies, topology
+from tests.kit.simulation.simulations import CALM, deploy, judge, planned, servers_for, watch_owners
+from tests.kit.simulation.strategies import Network, networks, topologies, topology
+from tests.kit.traffic.accounting import Account, FakeClient, TransportClient, Writer
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.endpoint import Endpoint

@@ -6,12 +6,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster import migration
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import deploy, interrupted, judge
-from tests.kit.strategies import Fault
-from tests.kit.transports import Wrapping
+from tests.kit.simulation.simulations import deploy, interrupted, judge
+from tests.kit.simulation.strategies import Fault
 from tests.simulation.test_failover_during_move import THREE, lost, write
 from tests.simulation.test_running_cluster import quick
 

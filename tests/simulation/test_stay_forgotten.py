@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.bus import BAN
-from tests.kit.simulations import deploy, judge
-from tests.kit.strategies import topology
+from tests.kit.simulation.simulations import deploy, judge
+from tests.kit.simulation.strategies import topology
 from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_reinstalled_primaries import KEYS, meet_fate
 from tests.simulation.test_running_cluster import running

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import deploy, planned
+from tests.kit.simulation.simulations import deploy, planned
 from tests.properties.test_placement import host, spec
 from tests.simulation.test_failover_during_move import lost, write
 from tests.simulation.test_reinstalled_primaries import KEYS

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 import pytest
-from tests.kit.clusters import laid_out
+from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.simulations import deploy, servers_for
-from tests.kit.transports import Wrapping
+from tests.kit.loopback.clusters import laid_out
+from tests.kit.simulation.simulations import deploy, servers_for
 
 from shardwright.model.plan import Phase, Until
 from shardwright.model.report import Severity

@@ -1,6 +1,7 @@
 """Each field of `cluster.yml` is set, changed, and taken out again: after that, all is as if it had never been there.
 
-`tests/kit/ways_back.py` has the values. Those that need real servers are in `tests/integration/test_way_back.py`.
+`tests/kit/projects/ways_back.py` has the values.
+Those that need real servers are in `tests/integration/deploy/test_way_back.py`.
 """
 
 from __future__ import annotations
@@ -15,15 +16,15 @@ from typing import Any, Literal, get_args
 
 import pytest
 from pydantic import BaseModel
-from tests.integration import test_kubernetes_way_back as of_pods
-from tests.kit import ways_back
-from tests.kit.accounting import FakeClient
-from tests.kit.edits import STEPS, UNUSABLE
+from tests.integration.kubernetes import test_way_back as of_pods
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import Killed
-from tests.kit.simulations import judge
-from tests.kit.ways_back import PASSWORDS, TEN_HOSTS, Fields, document
+from tests.kit.projects import ways_back
+from tests.kit.projects.edits import STEPS, UNUSABLE
+from tests.kit.projects.ways_back import PASSWORDS, TEN_HOSTS, Fields, document
+from tests.kit.simulation.simulations import judge
+from tests.kit.traffic.accounting import FakeClient
 
 from shardwright.app.environment import load, topology_of
 from shardwright.app.options.run_options import CONSENTS

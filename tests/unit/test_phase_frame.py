@@ -1,7 +1,7 @@
 """`PhaseFrame`: the lock check, the progress and the record of a phase."""
 
 import pytest
-from tests.kit.strategies import topology
+from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import PlanError
 from shardwright.model.plan import Phase, Promote, Until

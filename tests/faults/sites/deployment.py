@@ -14,8 +14,8 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 from tests.faults.power.servers import NAME, PASSWORD, Servers, patiently
 from tests.faults.wire import Connection
-from tests.kit.environments import Environment
 from tests.kit.lab.link import Link
+from tests.kit.projects.environments import Environment
 
 NEAR = "b"
 ROUND_TRIP = 0.02

@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT
-from tests.kit.helm import HELM
+from tests.kit.pods.helm import HELM
+from tests.kit.projects.environments import ROOT
 
 
 @pytest.fixture(scope="session")

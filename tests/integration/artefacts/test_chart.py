@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 import redis
 import yaml
-from tests.kit.environments import CANARY
-from tests.kit.helm import Release, needs_helm, values_of
 from tests.kit.kubernetes import KubernetesCluster, worker
-from tests.kit.pods import import_engine, pods_of
+from tests.kit.pods.deployment import import_engine, pods_of
+from tests.kit.pods.helm import Release, needs_helm, values_of
+from tests.kit.projects.environments import CANARY
 
 pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(3000), needs_helm]
 

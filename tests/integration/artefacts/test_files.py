@@ -17,11 +17,11 @@ import redis
 import yaml
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
-from tests.kit.certificates import Authority
-from tests.kit.environments import ROOT
-from tests.kit.helm import HELM
 from tests.kit.lab.common import install_missing
+from tests.kit.pods.helm import HELM
 from tests.kit.ports import block
+from tests.kit.projects.certificates import Authority
+from tests.kit.projects.environments import ROOT
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(2400)]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from scripts.releasing import version
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 IMAGE = "--image=shardwright.invalid/owner/shardwright"
 

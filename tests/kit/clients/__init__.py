@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from tests.kit.releases import CACHE
+from tests.kit.engines.releases import CACHE
 
 from shardwright.errors import ApplyError
 from shardwright.platforms.hosts.bundle.apt import Apt, own_mirrors
@@ -118,7 +118,7 @@ JOB_QUEUES = {
     "celery": Language((), ("jobs.py",), _install_celery, lambda at: [sys.executable, f"{at}/jobs.py"], CELERY),
     "bullmq": _node(f"bullmq@6.9.0 {NPM_PACKAGES['ioredis']}", "jobs.js"),
 }
-"""The programs of `tests.kit.workers`."""
+"""The programs of `tests.kit.traffic.workers`."""
 
 
 def program(library: str) -> list[str]:

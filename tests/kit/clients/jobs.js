@@ -1,4 +1,4 @@
-// A BullMQ application with its default options. See tests/kit/workers.py for its input and output.
+// A BullMQ application with its default options. See tests/kit/traffic/workers.py for its input and output.
 const fs = require("fs");
 const { Queue, Worker } = require("bullmq");
 

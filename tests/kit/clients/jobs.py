@@ -1,4 +1,4 @@
-"""A Celery application with its default options. See `tests.kit.workers` for its input and output."""
+"""A Celery application with its default options. See `tests.kit.traffic.workers` for its input and output."""
 
 import itertools
 import json

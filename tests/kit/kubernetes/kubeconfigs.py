@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from urllib.parse import parse_qs
 
-from tests.kit.certificates import Authority, openssl
 from tests.kit.kubernetes.scripted_server import answer, scripted_server
+from tests.kit.projects.certificates import Authority, openssl
 
 SECRET = "can4ry-client-secret"
 V1, BETA = "client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1"

@@ -17,7 +17,7 @@ from itertools import count
 from unittest.mock import patch
 
 from tests.kit.lab.common import LabError, run
-from tests.kit.pods import Pods
+from tests.kit.pods.deployment import Pods
 
 CLONE_NEWNET = 0x40000000
 

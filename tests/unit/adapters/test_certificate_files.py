@@ -10,8 +10,8 @@ from hashlib import sha256
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import BOTH, SAVED, Authority, openssl
-from tests.kit.specs import lab
+from tests.kit.projects.certificates import BOTH, SAVED, Authority, openssl
+from tests.kit.projects.specs import lab
 
 from shardwright.adapters import certificate_files
 from shardwright.adapters.certificate_files import certificates_in_secret, certificates_of

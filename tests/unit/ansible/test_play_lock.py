@@ -7,8 +7,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.kit.deploy_lock import break_lock
-from tests.kit.local_cluster import claimed
+from tests.kit.projects.deploy_lock import break_lock
+from tests.kit.projects.local_cluster import claimed
 from tests.kit.waiting import wait_for
 from tests.unit.ansible.conftest import on
 

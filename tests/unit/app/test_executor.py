@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from tests.kit.specs import lab
+from tests.kit.projects.specs import lab
 
 from shardwright.app.environment import Environment
 from shardwright.app.executor import execute

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.kit.specs import lab
+from tests.kit.projects.specs import lab
 
 from shardwright.app.options.parse_request import check_confirmations, parse_request
 from shardwright.app.request import Into

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.kit.written_sets import write_set
+from tests.kit.backups.written_sets import write_set
 
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.options.parse_request import parse_request

@@ -6,7 +6,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from tests.kit.written_sets import THIRDS, write_set
+from tests.kit.backups.written_sets import THIRDS, write_set
 
 from shardwright.app.backup.last_with_data import BackupWithData, last_with_data
 from shardwright.backups.control.backup_directory import read_set

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.written_sets import write_set
+from tests.kit.backups.written_sets import write_set
 
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.freshness import observe

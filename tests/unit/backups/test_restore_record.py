@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.written_sets import write_set
+from tests.kit.backups.written_sets import write_set
 
 from shardwright.backups.control.backup_directory import read_set
 from shardwright.backups.restore_record import RestoreRecord, newest_record

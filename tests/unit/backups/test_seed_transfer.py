@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.local_shell import local_shell
+from tests.kit.loopback.local_shell import local_shell
 from tests.unit.hosts.conftest import seen
 
 from shardwright.adapters.clock import RealClock

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
 import pytest
-from tests.kit.specs import BUNDLE, NASTY, SPECS, blueprint_of, lab, local, staging
+from tests.kit.projects.specs import BUNDLE, NASTY, SPECS, blueprint_of, lab, local, staging
 
 from shardwright.app.environment import topology_of
 from shardwright.errors import SpecError

@@ -7,7 +7,7 @@ import subprocess
 from dataclasses import replace
 
 import pytest
-from tests.kit.specs import BUNDLE, lab, local, staging
+from tests.kit.projects.specs import BUNDLE, lab, local, staging
 
 from shardwright.app.environment import topology_of
 from shardwright.model.process import Home, Process, ProcessFile

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit import sample_reports
+from tests.kit.monitoring import sample_reports
 
 from shardwright.report.ledger import append
 

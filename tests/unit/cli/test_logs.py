@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
-from tests.kit.environments import CANARY
-from tests.kit.local_cluster import Local
-from tests.kit.logs import following
+from tests.kit.monitoring.logs import following
+from tests.kit.projects.environments import CANARY
+from tests.kit.projects.local_cluster import Local
 from tests.kit.waiting import wait_for
 
 from shardwright.app.logs.since import read_since

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner, Result
-from tests.kit.environments import ROOT
-from tests.kit.hints import advised
+from tests.kit.hints.advice import advised
+from tests.kit.projects.environments import ROOT
 
 from shardwright.app.prometheus.monitoring import write_monitoring
 from shardwright.frontends.cli import main

@@ -1,6 +1,6 @@
 """`shardwright cli` on a machine without valkey-cli and redis-cli."""
 
-from tests.kit.quick_project import project_in
+from tests.kit.projects.quick_project import project_in
 
 
 def test_no_prompt_opens_on_a_server_that_does_not_run(tmp_path):

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.kit.environments import ROOT
 from tests.kit.ports import block
 from tests.kit.privileges import OBEYING_MODES
+from tests.kit.projects.environments import ROOT
 
 from shardwright.spec.schema.json_schema import json_schema
 

@@ -1,4 +1,4 @@
-"""Replies of real servers, captured by `python -m tests.kit.capture_replies`, and what redis-py said of the same moment."""
+"""Replies of real servers, captured by `tests.kit.engines.capture_replies`, and what redis-py said of the same moment."""
 
 from __future__ import annotations
 

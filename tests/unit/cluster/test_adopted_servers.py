@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.kit.stepwise import Stepwise
-from tests.kit.strategies import topology
+from tests.kit.simulation.stepwise import Stepwise
+from tests.kit.simulation.strategies import topology
 
 from shardwright.errors import ObservationError
 from shardwright.modes.cluster.plan import plan

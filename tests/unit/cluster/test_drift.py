@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 import pytest
-from tests.kit import sample_reports
+from tests.kit.monitoring import sample_reports
 from tests.unit.cluster.discovered import SIX, Member, defaults, discovered, state_of
 
 from shardwright.app.adopt.adopted_spec import adopted_spec

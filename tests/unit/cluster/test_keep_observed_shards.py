@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.kit.stepwise import Stepwise
+from tests.kit.simulation.stepwise import Stepwise
 
 from shardwright.app.environment import topology_of
 from shardwright.model.plan import Failover, Replicate

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.strategies import topology
+from tests.kit.simulation.strategies import topology
 
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Configure, Failover, Forget, Phase, Plan, Replicate, Until

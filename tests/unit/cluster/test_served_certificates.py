@@ -6,7 +6,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import Authority
+from tests.kit.projects.certificates import Authority
 
 from shardwright.model.certificates import Certificates, Leaf
 from shardwright.model.report import Severity

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.strategies import topology
+from tests.kit.simulation.strategies import topology
 
 from shardwright.model.plan import Until
 from shardwright.modes.cluster.control.converge import converge

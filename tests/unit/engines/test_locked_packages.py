@@ -18,7 +18,7 @@ from pathlib import Path
 from types import ModuleType
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 NAME, CONTENT = "pool/main/v/valkey/valkey-tools_9.1.2-1_amd64.deb", b"a package"
 

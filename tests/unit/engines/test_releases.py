@@ -4,9 +4,9 @@ import tomllib
 from dataclasses import replace
 
 import pytest
-from tests.kit.environments import ROOT
 from tests.kit.fake_cluster.cluster import FakeCluster
-from tests.kit.strategies import topology
+from tests.kit.projects.environments import ROOT
+from tests.kit.simulation.strategies import topology
 
 from shardwright.engines import Version, is_known_series, newest_advisory
 from shardwright.engines.releases import PRODUCTS, release_data, released

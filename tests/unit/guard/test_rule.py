@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 from shardwright.model.disk import Position
 from shardwright.modes.replication.recovery import recover

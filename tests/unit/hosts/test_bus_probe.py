@@ -9,9 +9,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import Authority
 from tests.kit.fake_cluster.shell import FakeShell
 from tests.kit.ports import block
+from tests.kit.projects.certificates import Authority
 from tests.kit.waiting import wait_for
 
 from shardwright.app.environment import Environment

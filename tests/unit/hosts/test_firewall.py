@@ -1,12 +1,12 @@
-"""Decisions about the firewall of a host. What the rules do to packets is in `tests/integration/test_firewall_lab.py`."""
+"""Decisions about the firewall of a host. What the rules do to packets is in `test_firewall_lab.py`."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
 import pytest
-from tests.kit import specs
 from tests.kit.fake_cluster.shell import FakeShell
+from tests.kit.projects import specs
 from tests.unit.hosts.conftest import seen
 
 from shardwright.errors import ApplyError

@@ -9,8 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT
 from tests.kit.lab.stand_in import SYSTEMS
+from tests.kit.projects.environments import ROOT
 
 from shardwright.engines.systems import releases_of, systems
 from shardwright.platforms.hosts.blueprint.model import Blueprint

@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit.blueprint_site import Site, site
+from tests.kit.loopback.blueprint_site import Site, site
 from tests.kit.privileges import OTHER_PROCESSES, OTHER_USERS, needs_root, skip_unless_root_may
 from tests.kit.waiting import wait_for
 from tests.unit.hosts.test_change_script import sh

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.kit.specs import lab
+from tests.kit.projects.specs import lab
 from tests.unit.blueprint.test_processes import with_sentinels
 
 from shardwright.model.hazard_kind import HazardKind

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.shell import FakeShell
-from tests.kit.specs import lab, local
+from tests.kit.projects.specs import lab, local
 
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request

@@ -7,7 +7,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.local_shell import local_shell
+from tests.kit.loopback.local_shell import local_shell
 
 from shardwright.adapters.ssh import send_all
 from shardwright.parallel import run_parallel

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.kit.specs import blueprint_of, staging
+from tests.kit.projects.specs import blueprint_of, staging
 
 from shardwright.model.secret import Secret
 from shardwright.platforms.hosts.blueprint.model import Blueprint

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
 from shardwright.platforms.hosts.changes import change_script

@@ -9,7 +9,7 @@ import jsonschema
 import pytest
 import yaml
 from click.testing import CliRunner
-from tests.kit.hints import advised
+from tests.kit.hints.advice import advised
 
 from shardwright.app.backup.known_places import known_places, note_place
 from shardwright.app.environment import read

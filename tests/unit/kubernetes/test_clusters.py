@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.kit.environments import CANARY
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import ApiServer, api_server
-from tests.kit.pod_specs import SPEC
+from tests.kit.pods.pod_specs import SPEC
+from tests.kit.projects.environments import CANARY
 
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from tests.kit.environments import CANARY
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
-from tests.kit.pod_specs import SPEC
+from tests.kit.pods.pod_specs import SPEC
+from tests.kit.projects.environments import CANARY
 
 from shardwright.model.process import Needs
 from shardwright.platforms.kubernetes.control.client.api import Api

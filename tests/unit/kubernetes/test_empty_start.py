@@ -3,9 +3,9 @@
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.environments import CANARY
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
+from tests.kit.projects.environments import CANARY
 
 from shardwright.app.reconcile.empty_start import refuse_empty_start
 from shardwright.errors import PlanError

@@ -9,9 +9,9 @@ from pathlib import Path
 import kubernetes_validate
 import pytest
 import yaml
-from tests.kit.environments import CANARY, NEXT, ROOT
-from tests.kit.network_policies import Pod, connects, pod_of
-from tests.kit.pod_specs import SPEC
+from tests.kit.pods.network_policies import Pod, connects, pod_of
+from tests.kit.pods.pod_specs import SPEC
+from tests.kit.projects.environments import CANARY, NEXT, ROOT
 
 from shardwright.app.environment import Environment
 from shardwright.errors import PlanError, SpecError

@@ -1,10 +1,10 @@
 """One member's claim and pod are replaced. The clock plays the controllers of Kubernetes."""
 
 import pytest
-from tests.kit.environments import CANARY
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
-from tests.kit.pod_specs import SPEC
+from tests.kit.pods.pod_specs import SPEC
+from tests.kit.projects.environments import CANARY
 
 from shardwright.errors import ApplyError
 from shardwright.platforms.kubernetes.control.client.api import Api

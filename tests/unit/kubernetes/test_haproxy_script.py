@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.kit.pod_specs import SPEC, pods
+from tests.kit.pods.pod_specs import SPEC, pods
 from tests.kit.waiting import wait_for
 
 HAPROXY = "/usr/sbin/haproxy"

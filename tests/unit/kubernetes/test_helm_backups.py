@@ -11,10 +11,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from tests.kit.environments import SHARDWRIGHT
+from tests.kit.backups.written_sets import write_set
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
-from tests.kit.written_sets import write_set
+from tests.kit.projects.environments import SHARDWRIGHT
 
 from shardwright.app.environment import read
 from shardwright.app.reconcile.backups.backup_status import BackupStatus, Listing, newest_listing, read_listing

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.kit.backups.written_sets import THIRDS, write_set
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import ApiServer, api_server
-from tests.kit.written_sets import THIRDS, write_set
 from tests.unit.kubernetes.test_clusters import environment, writes
 from tests.unit.sentinel.test_key_watch import primary
 

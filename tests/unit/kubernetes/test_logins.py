@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.kit.certificates import Authority, openssl
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.kubeconfigs import (
     BETA,
@@ -28,6 +27,7 @@ from tests.kit.kubernetes.kubeconfigs import (
     oidc,
     plugin,
 )
+from tests.kit.projects.certificates import Authority, openssl
 
 from shardwright.errors import ShardwrightError
 from shardwright.platforms.kubernetes.control.client import credential_plugin, kubeconfig_loader

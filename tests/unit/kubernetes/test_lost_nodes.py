@@ -7,10 +7,10 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.environments import CANARY
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
-from tests.kit.pod_specs import SPEC
+from tests.kit.pods.pod_specs import SPEC
+from tests.kit.projects.environments import CANARY
 
 from shardwright.app.environment import Environment
 from shardwright.app.kubernetes import healing

@@ -10,8 +10,8 @@ from typing import Any
 import kubernetes_validate
 import pytest
 import yaml
-from tests.kit.environments import CANARY, ROOT
-from tests.kit.pod_specs import OLD, SPEC, pods
+from tests.kit.pods.pod_specs import OLD, SPEC, pods
+from tests.kit.projects.environments import CANARY, ROOT
 
 from shardwright.errors import SpecError
 from shardwright.platforms.kubernetes.manifests import Manifest, existing_claim

@@ -5,11 +5,11 @@ from __future__ import annotations
 import kubernetes_validate
 import pytest
 import yaml
-from tests.kit.environments import CANARY, NEXT
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
-from tests.kit.network_policies import Pod, connects, default_deny, pod_of
-from tests.kit.pod_specs import SPEC, pods
+from tests.kit.pods.network_policies import Pod, connects, default_deny, pod_of
+from tests.kit.pods.pod_specs import SPEC, pods
+from tests.kit.projects.environments import CANARY, NEXT
 
 from shardwright.app.backup.schedule import cron_job_files
 from shardwright.app.environment import Environment

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from tests.kit.fake_cluster.shell import FakeShell
-from tests.kit.local_shell import local_shell
+from tests.kit.loopback.local_shell import local_shell
 from tests.kit.privileges import OTHER_USERS, needs_root
 
 from shardwright.app.kubernetes.engine_image import build_image, node_image

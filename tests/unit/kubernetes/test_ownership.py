@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner
-from tests.kit.environments import CANARY
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import api_server
-from tests.kit.pod_specs import SPEC, pods
+from tests.kit.pods.pod_specs import SPEC, pods
+from tests.kit.projects.environments import CANARY
 
 from shardwright.errors import ShardwrightError
 from shardwright.frontends.cli import main

@@ -5,7 +5,7 @@ from __future__ import annotations
 import kubernetes_validate
 import pytest
 import yaml
-from tests.kit.pod_specs import SPEC, pods
+from tests.kit.pods.pod_specs import SPEC, pods
 
 from shardwright.errors import SpecError
 

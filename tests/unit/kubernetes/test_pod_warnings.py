@@ -3,8 +3,8 @@
 from types import SimpleNamespace
 
 import pytest
-from tests.kit.environments import CANARY
-from tests.kit.pod_specs import SPEC
+from tests.kit.pods.pod_specs import SPEC
+from tests.kit.projects.environments import CANARY
 
 from shardwright.app.health.silence_causes import add_silence_causes
 from shardwright.errors import PlanError, ServersSilent

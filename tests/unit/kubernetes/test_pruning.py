@@ -2,7 +2,7 @@
 
 import pytest
 import yaml
-from tests.kit.pod_specs import SPEC, pods
+from tests.kit.pods.pod_specs import SPEC, pods
 
 from shardwright.platforms.kubernetes.pruning import missing_protection, with_first_protection
 

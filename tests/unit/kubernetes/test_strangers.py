@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.kit.pod_specs import SPEC, pods
+from tests.kit.pods.pod_specs import SPEC, pods
 
 OWN = """\
 sentinel myid 1234

@@ -4,7 +4,7 @@ import re
 import subprocess
 
 import pytest
-from tests.kit.environments import PYINFRA
+from tests.kit.projects.environments import PYINFRA
 
 from shardwright.frontends.pyinfra.flags import Flags, read_flags
 

@@ -4,7 +4,7 @@ import os
 import subprocess
 
 import pytest
-from tests.kit.environments import PYINFRA
+from tests.kit.projects.environments import PYINFRA
 
 SPEC = """\
 name: cache

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.kit import sample_reports as samples
+from tests.kit.monitoring import sample_reports as samples
 from tests.kit.privileges import MOUNT, needs_root
 
 from shardwright.errors import ApplyError
@@ -103,7 +103,7 @@ def test_a_torn_last_line_is_moved_aside_and_said(tmp_path: Path, keep: int) -> 
 def test_eight_processes_at_once_lose_no_line(tmp_path: Path) -> None:
     code = (
         "import sys; from pathlib import Path; from shardwright.report.ledger import append;"
-        "from tests.kit.sample_reports import run\n"
+        "from tests.kit.monitoring.sample_reports import run\n"
         "for _ in range(5): append(Path(sys.argv[1]), run())"
     )
     running = [subprocess.Popen([sys.executable, "-c", code, str(tmp_path)]) for _ in range(8)]
@@ -162,7 +162,7 @@ def test_a_disk_that_fills_in_the_middle_of_a_line_leaves_the_ledger_as_it_was(t
         "from shardwright.report.ledger import append\n"
         "from shardwright.report.ledger_chain import verify_ledger\n"
         "from shardwright.errors import ApplyError\n"
-        "from tests.kit.sample_reports import run\n"
+        "from tests.kit.monitoring.sample_reports import run\n"
         "here = Path(sys.argv[1]); append(here, run()); before = (here / 'ledger.jsonl').read_bytes()\n"
         "try: append(here, replace(run(), warnings=('x' * 100_000,)))\n"
         "except ApplyError as e: print(e.code)\n"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from tests.kit import specs
+from tests.kit.projects import specs
 
 from shardwright.app.environment import topology_of
 from shardwright.errors import ObservationError

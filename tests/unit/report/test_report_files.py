@@ -9,7 +9,7 @@ from pathlib import Path
 from xml.etree import ElementTree as ET
 
 import pytest
-from tests.kit import sample_reports as samples
+from tests.kit.monitoring import sample_reports as samples
 
 from shardwright.errors import ApplyError
 from shardwright.report.files import KEPT, write_reports

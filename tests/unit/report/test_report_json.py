@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from tests.kit import sample_reports as samples
+from tests.kit.monitoring import sample_reports as samples
 
 from shardwright.report.json_document import report_json
 

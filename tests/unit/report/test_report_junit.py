@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from xml.etree import ElementTree as ET
 
-from tests.kit import sample_reports as samples
+from tests.kit.monitoring import sample_reports as samples
 
 from shardwright.model.report import Finding, Severity
 from shardwright.report.junit_xml import junit_xml

@@ -7,7 +7,7 @@ import random
 import re
 
 import pytest
-from tests.kit import sample_reports as samples
+from tests.kit.monitoring import sample_reports as samples
 
 from shardwright.model.slots import SLOT_COUNT, SlotRange, SlotSet
 from shardwright.report.slot_map import SIDE, path, slot_map

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import pytest
 from rich.console import Console
-from tests.kit import sample_reports as samples
+from tests.kit.monitoring import sample_reports as samples
 
 from shardwright.model.drift import Drift, Fix, Truth
 from shardwright.model.progress import Moment, ProgressEvent

@@ -4,7 +4,7 @@ import re
 import subprocess
 
 import pytest
-from tests.kit.environments import ROOT
+from tests.kit.projects.environments import ROOT
 
 UP = "is UP, reason: Layer7 check passed, code: 200"
 EARLY, REFUSED = (f"is DOWN, reason: Layer7 wrong status, code: {code}" for code in (425, 503))

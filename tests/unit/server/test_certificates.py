@@ -6,7 +6,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import Authority, openssl
+from tests.kit.projects.certificates import Authority, openssl
 
 from shardwright.model.certificates import Leaf
 from shardwright.model.secret import Secret

@@ -3,7 +3,7 @@
 import socket
 
 import redis.utils
-from tests.kit.servers import LocalAddresses
+from tests.kit.loopback.servers import LocalAddresses
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.model.seat import Seat

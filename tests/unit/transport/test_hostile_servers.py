@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from tests.kit.servers import LocalAddresses
+from tests.kit.loopback.servers import LocalAddresses
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.model.seat import Seat

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import threading
 
-from tests.kit.servers import LocalAddresses
+from tests.kit.loopback.servers import LocalAddresses
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.resp import RespTransport

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 import pytest
-from tests.kit.servers import LocalAddresses
+from tests.kit.loopback.servers import LocalAddresses
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.model.seat import Seat

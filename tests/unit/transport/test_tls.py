@@ -13,8 +13,8 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from tests.kit.certificates import Authority
-from tests.kit.servers import LocalAddresses
+from tests.kit.loopback.servers import LocalAddresses
+from tests.kit.projects.certificates import Authority
 
 from shardwright.adapters.resp import RespTransport
 from shardwright.adapters.tls_stream import TlsConnector, TlsRefused

@@ -1,0 +1,289 @@
+"""Older, damaged and terminating volumes, and a silent node, on a real Kubernetes. redis-py counts the keys.
+
+The tests of a class share one deployment, and each leaves it whole.
+"""
+
+import json
+import os
+import re
+import shutil
+import time
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+import redis
+from tests.kit.hints.advice import advised
+from tests.kit.pods.deployment import import_engine, lost_writes, pods_of
+from tests.kit.pods.sentinel_pods import MODE, SentinelPods
+from tests.kit.projects.environments import CANARY
+from tests.kit.waiting import wait_for
+
+from shardwright.app.environment import read
+from shardwright.app.front_end import FrontEnd
+from shardwright.app.open_session import open_session
+from shardwright.app.request import Request
+from shardwright.model.run import Command
+from shardwright.model.seat import Seat
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(600)]
+STOP = ("stop", "--allow=stops-servers")
+AOF = ('persistence: {aof: false, save: ["3600 1"]}', "persistence: {aof: true}")
+
+
+@contextmanager
+def environment(kubernetes, directory, *changes):
+    if kubernetes.lab is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    image = import_engine(kubernetes.lab, directory)
+    with pods_of(kubernetes.lab, directory, image, f"copies-{os.urandom(2).hex()}") as pods:
+        pods.write(*changes)
+        yield pods
+
+
+def does(pods, *words):
+    code, said = pods.run(*words)
+    assert code == 0, said
+    return said
+
+
+def refuses(pods, reason, *words):
+    before = pods.uids()
+    code, said = pods.run(*words)
+    assert (code, reason in said, pods.uids()) == (4, True, before), said
+    return said
+
+
+def follows(pods, line):
+    code, said = pods.types(line)
+    assert code == 0, said
+    return said
+
+
+def server(pods, pod):
+    address = pods.kubectl("get", "service", pod, "--output=jsonpath={.spec.clusterIP}")
+    return redis.Redis(address, password=CANARY, socket_timeout=5, decode_responses=True)
+
+
+def data_of(pods, pod):
+    """The data directory of a pod, as this machine sees it."""
+    name = pods.kubectl("get", "pvc", f"data-{pod}", "--output=jsonpath={.spec.volumeName}")
+    volume = json.loads(pods.kubectl("get", "pv", name, "--output=json"))["spec"]
+    term = volume["nodeAffinity"]["required"]["nodeSelectorTerms"][0]
+    node = pods.lab.node(term["matchExpressions"][0]["values"][0])
+    path = (volume.get("local") or volume["hostPath"])["path"]
+    return Path(f"/proc/{node.first_process()}/root{path}/6379")
+
+
+def put_back(copy, data):
+    shutil.rmtree(data)
+    shutil.copytree(copy, data)
+    for path in (data, *data.rglob("*")):
+        os.chown(path, 999, 999)
+
+
+def damage(data):
+    newest = max(data.glob("appendonlydir/*.incr.aof"), key=lambda part: part.stat().st_mtime)
+    with newest.open("r+b") as file:
+        file.write(b"garbage\r\n" * 20)
+
+
+def delete_claims(pods, *names):
+    pods.kubectl("delete", "pvc", *(f"data-{name}" for name in names), "--wait=false")
+
+
+def disk_pods(pods):
+    return pods.kubectl("get", "statefulsets,pods", "--selector=shardwright/disk", "--output=name").split()
+
+
+class Cluster:
+    def __init__(self, pods):
+        self.pods, self.keys = pods, {}
+
+    def write(self):
+        keys = {f"key-{n}": str(n) for n in range(len(self.keys), len(self.keys) + 300)}
+        with redis.RedisCluster(self.pods.address(), password=CANARY) as client:
+            client.mset_nonatomic(keys)
+        self.keys |= keys
+        wait_for(lambda: sum(one.dbsize() for one in self.pods.clients()) == 2 * len(self.keys))
+
+    def members(self, shard):
+        """The primary and the replica."""
+        names = [f"cache-shard-{shard}-{n}" for n in range(2)]
+        return sorted(names, key=lambda name: server(self.pods, name).role()[0])
+
+    def has_all_keys(self):
+        wait_for(lambda: sum(one.dbsize() for one in self.pods.clients()) == 2 * len(self.keys))
+        return lost_writes(self.pods.address(), self.keys) == 0 and disk_pods(self.pods) == []
+
+
+@pytest.fixture(scope="class")
+def cluster(kubernetes, tmp_path_factory):
+    with environment(kubernetes, tmp_path_factory.mktemp("cluster"), AOF) as pods:
+        does(pods, "deploy")
+        cluster = Cluster(pods)
+        cluster.write()
+        yield cluster
+
+
+class TestCluster:
+    def test_a_primary_on_an_older_volume_follows_its_replica_after_a_start(self, cluster, tmp_path):
+        pods, (primary, _) = cluster.pods, cluster.members(1)
+        data = data_of(pods, primary)
+        shutil.copytree(data, tmp_path / "older")
+        time.sleep(8)  # append-only files are compared by their times
+        cluster.write()
+        does(pods, *STOP)
+        put_back(tmp_path / "older", data)
+
+        before = pods.written()
+        does(pods, "start", "--dry")
+        assert pods.written() == before
+        said = does(pods, "start")
+        faults = {*re.findall(r"(?m)^(?:error|warning) +\[(.*?)\]", said)} - {"version-insecure", "pod-no-requests"}
+        assert (cluster.has_all_keys(), faults) == (True, set()), said
+        leaders = [cluster.members(shard)[0] for shard in (1, 2, 3)]
+        assert len({*pods.kubectl("get", "pods", *leaders, "--output=jsonpath={..nodeName}").split()}) == 3
+        assert list(data.glob("aside/*/appendonlydir/*.incr.aof"))
+
+    def test_a_deploy_replaces_a_primary_that_crashes_on_damaged_files(self, cluster):
+        """A tool that applies manifests starts the pods of a stopped cluster without a look at their volumes."""
+        pods, (primary, _) = cluster.pods, cluster.members(2)
+        cluster.write()
+        does(pods, *STOP)
+        damage(data := data_of(pods, primary))
+        unstopped = {"metadata": {"annotations": None}, "spec": {"replicas": 2, "ordinals": None}}
+        for shard in (1, 2, 3):
+            pods.kubectl("patch", "sts", f"cache-shard-{shard}", "--type=merge", f"--patch={json.dumps(unstopped)}")
+        restarts = (
+            "get",
+            "pod",
+            primary,
+            "--ignore-not-found",
+            "-o=jsonpath={.status.containerStatuses[0].restartCount}",
+        )
+        wait_for(lambda: int(pods.kubectl(*restarts) or 0) > 0)
+
+        does(pods, "deploy")
+        assert cluster.has_all_keys()
+        assert any(part.read_bytes().startswith(b"garbage") for part in data.glob("aside/*/appendonlydir/*.aof"))
+
+    def test_a_shard_whose_claims_all_terminate_is_not_stopped_and_gets_new_volumes(self, cluster):
+        pods, members = cluster.pods, cluster.members(3)
+        delete_claims(pods, *members)
+        refuses(pods, "restart-loses-keys", *STOP)
+        refuses(pods, "restart-loses-keys", "remove", "--allow=stops-servers")
+        for _ in members:
+            said = follows(pods, advised("volume-terminating", does(pods, "verify"), "shardwright restart"))
+        assert ("volume-terminating" in said, cluster.has_all_keys()) == (False, True), said
+
+    def test_replicas_take_over_from_a_silent_node_only_with_consent(self, cluster):
+        pods, lab = cluster.pods, cluster.pods.lab
+        names = [name for shard in (1, 2, 3) for name in cluster.members(shard)]
+        nodes = {name: pods.kubectl("get", "pod", name, "--output=jsonpath={.spec.nodeName}") for name in names}
+        node = max(sorted({*nodes.values()}), key=[*nodes.values()].count)
+        lost = [name for name in names if nodes[name] == node]
+        for client in [server(pods, name) for name in lost]:
+            if client.role()[0] == "slave":
+                client.execute_command("CLUSTER FAILOVER")
+                wait_for(lambda client=client: client.role()[0] == "master")
+        cluster.write()
+        survivor = server(pods, next(name for name in names if name not in lost))
+
+        def serves_all_keys():
+            with suppress(redis.RedisError, redis.exceptions.RedisClusterException):
+                return lost_writes(survivor.connection_pool.connection_kwargs["host"], cluster.keys) == 0
+            return False
+
+        account = f"--serviceaccount={pods.space}:deployer"
+        lab.kubectl("create", "clusterrolebinding", pods.space, "--clusterrole=shardwright", account)
+        lab.stop(node)
+        try:
+            ready = '--output=jsonpath={.status.conditions[?(@.type=="Ready")].status}'
+            wait_for(lambda: pods.kubectl("get", "node", node, ready) == "Unknown")
+            said = refuses(pods, "--allow discards-writes", "deploy")
+            assert survivor.execute_command("CLUSTER INFO")["cluster_state"] == "fail"
+            code, said = pods.types(advised("hazard-not-allowed", said, "shardwright deploy"))
+            assert (code, "fences-node" in said, "promoted" in said) == (4, True, True), said
+            wait_for(serves_all_keys)
+        finally:
+            lab.start(node)
+            lab.kubectl("delete", "clusterrolebinding", pods.space)
+        wait_for(pods.whole, limit=120)
+        wait_for(lambda: {server(pods, name).role()[0] for name in lost} == {"slave"})
+        does(pods, "deploy")
+        assert cluster.has_all_keys()
+
+
+@pytest.fixture(scope="class")
+def ha(kubernetes, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("sentinels")
+    with environment(kubernetes, directory, MODE) as pods, SentinelPods(pods).resolving() as ha:
+        ha.deploy()
+        yield ha
+
+
+class TestSentinels:
+    @staticmethod
+    def write(ha, keys):
+        ha.client().mset({f"key-{n}": n for n in range(keys)})
+        wait_for(lambda: {ha.at(name).dbsize() for name in ha.names} == {keys})
+
+    def test_a_primary_on_an_older_volume_follows_a_replica_after_a_start(self, ha, tmp_path):
+        pods, primary = ha.pods, ha.primary()
+        self.write(ha, 100)
+        ha.at(primary).save()
+        shutil.copytree(data := data_of(pods, primary), tmp_path / "older")
+        self.write(ha, 300)
+        does(pods, *STOP)
+        put_back(tmp_path / "older", data)
+
+        does(pods, "start")
+        assert ha.primary() != primary
+        assert ({ha.at(name).dbsize() for name in ha.names}, disk_pods(pods)) == ({300}, [])
+
+    def test_files_of_a_running_pod_go_aside_and_a_deploy_reopens_what_a_kill_has_left(self, ha):
+        pods, primary = ha.pods, ha.primary()
+        moved, closed = (name for name in ha.names if name != primary)
+        self.write(ha, 400)
+        spec = read(pods.directory / "cluster.yml", env={"SHARDWRIGHT_PASSWORD": CANARY})
+        data = data_of(pods, moved)
+        earlier = {*data.glob("aside/*/dump.rdb")}
+        with open_session(spec, Request(Command.DEPLOY), FrontEnd(records=False)) as session:
+            session.site.set_aside([Seat(moved, "")])
+        (kept,) = {*data.glob("aside/*/dump.rdb")} - earlier
+        assert b"key-399" in kept.read_bytes()
+
+        mark = f"{pods.space}/{closed} (closed to move older data aside: deploy or start again)"
+        (data_of(pods, closed) / ".shardwright-pod").write_text(f"{mark}\n")
+        pods.kubectl("delete", "pod", closed)
+        wait_for(lambda: "volume-of-another" in pods.kubectl("get", "pods", "--output=json"))
+        ha.deploy()
+        assert (ha.primary(), {ha.at(name).dbsize() for name in ha.names}, disk_pods(pods)) == (primary, {400}, [])
+
+
+@pytest.fixture(scope="class")
+def pods(kubernetes, tmp_path_factory):
+    with environment(kubernetes, tmp_path_factory.mktemp("one"), (MODE[0], "mode: standalone")) as pods:
+        does(pods, "deploy")
+        yield pods
+
+
+class TestOneServer:
+    def test_nothing_ends_a_server_whose_claim_terminates_and_the_hint_saves_its_keys(self, pods):
+        server(pods, "cache").mset({f"key-{n}": n for n in range(1000)})
+        delete_claims(pods, "cache-server-0")
+        assert "[volume-terminating]" in does(pods, "status")
+        refuses(pods, "restart-loses-keys", "restart", "--allow=restarts-without-replica")
+        refuses(pods, "restart-loses-keys", *STOP)
+        refuses(pods, "restart-loses-keys", "remove", "--allow=stops-servers")
+        for change in ("mode: standalone\nsettings: {databases: 4}", MODE[1]):
+            pods.write((MODE[0], change))
+            refuses(pods, "restart-loses-keys", "deploy", "--allow=restarts-without-replica")
+        pods.write((MODE[0], "mode: standalone"))
+
+        follows(pods, advised("volume-terminating", does(pods, "verify"), "shardwright backup"))
+        does(pods, "remove", "--data", "confirm_data=cache")
+        pods.kubectl("wait", "--for=delete", "pods,pvc", "--all", "--timeout=50s")
+        does(pods, "restore", "--from", "backups")
+        assert server(pods, "cache").dbsize() == 1000

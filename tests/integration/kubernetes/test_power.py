@@ -1,0 +1,82 @@
+"""`restart`, `stop` and `start` on a real Kubernetes, with the rights of docs/kubernetes-role.yaml."""
+
+import json
+import os
+
+import pytest
+from tests.kit.pods.deployment import import_engine, lost_writes, pods_of
+from tests.kit.pods.reconciling import reconciler_of
+from tests.kit.pods.sentinel_pods import MODE, SentinelPods, no_write_lost
+from tests.kit.projects.environments import CANARY
+from tests.kit.traffic.writer import writing
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(900)]
+
+
+@pytest.fixture
+def pods(kubernetes, tmp_path):
+    if kubernetes.lab is None:
+        pytest.skip("the image can't be given to the nodes of a cluster that somebody else runs")
+    image = import_engine(kubernetes.lab, tmp_path)
+    with pods_of(kubernetes.lab, tmp_path, image, f"power-{os.urandom(2).hex()}") as made:
+        yield made
+
+
+def does(pods, *words):
+    code, said = pods.run(*words)
+    assert code == 0, said
+    return said
+
+
+def roles(pods):
+    """The role of each server, and the epoch, which each election raises."""
+    epochs = {int(one.execute_command("CLUSTER INFO")["cluster_current_epoch"]) for one in pods.clients()}
+    return [one.info()["role"] for one in pods.clients()], max(epochs)
+
+
+def sets(pods):
+    found = json.loads(pods.kubectl("get", "statefulsets", "--output=json"))["items"]
+    return [(one["spec"], one["metadata"].get("annotations")) for one in found]
+
+
+def test_shards_keep_their_primaries_and_the_reconciler_undoes_no_stop(pods):
+    does(pods, "deploy")
+    old = pods.uids()
+    does(pods, "restart", "cache-shard-2-0")
+    assert len(old - pods.uids()) == 1
+    before, objects = roles(pods), sets(pods)
+    primary = before[0][2:4].index("master")
+
+    assert f"would stop cache-shard-2-{primary}" in does(pods, "stop", "--dry", "--allow=stops-servers")
+    assert sets(pods) == objects
+    with writing(6379, CANARY, pods.address(), pause=0.01) as told:
+        does(pods, "stop", "--allow=stops-servers")
+    assert pods.uids() == set()
+    for verb in ("status", "deploy", "restart"):
+        code, said = pods.run(verb)
+        assert (code, "[deployment-stopped]" in said) == (4, True), said
+    with reconciler_of(pods) as reconciler:
+        reconciler.start()
+        assert reconciler.until_phase("Blocked")["code"] == "deployment-stopped"
+        assert reconciler.stop() == 0
+    assert pods.uids() == set()
+
+    does(pods, "start")
+    assert (roles(pods), sets(pods)) == (before, objects)
+    assert (bool(told.acknowledged), lost_writes(pods.address(), told.acknowledged)) == (True, 0)
+    assert "nothing was changed" in does(pods, "deploy")
+    pods.write(("engine: valkey", "engine: valkey\nreplicas: 2"))
+    assert "spec.replicas" in does(pods, "deploy", "--dry"), "no field is left to another manager"
+
+
+def test_sentinels_keep_their_primary(pods):
+    pods.write(MODE)
+    with SentinelPods(pods).resolving() as ha:
+        ha.deploy()
+        ha.deploy("--primary", "cache-server-1")
+        epoch = ha.watch("cache-server-0")["config-epoch"]
+        with no_write_lost(ha.client):
+            does(pods, "stop", "--allow=stops-servers")
+            assert pods.uids() == set()
+            does(pods, "start")
+        assert (ha.primary(), ha.watch("cache-server-0")["config-epoch"]) == ("cache-server-1", epoch)

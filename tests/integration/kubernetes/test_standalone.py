@@ -1,0 +1,95 @@
+"""`mode: standalone` on a real Kubernetes, and its way to `mode: sentinel`. Judged by redis-py and kubectl."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+from tests.kit.kubernetes import KubernetesCluster
+from tests.kit.monitoring.metrics import EXPORTER, scrape
+from tests.kit.pods.deployment import import_engine, pods_of
+from tests.kit.pods.sentinel_pods import MODE, SIDECARS, SentinelPods, import_programs, no_write_lost
+from tests.kit.projects.environments import CANARY
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+STANDALONE = (MODE[0], "mode: standalone")
+ALONE = "proved: 1 server, no failover"
+CONSENT = ("--allow", "restarts-without-replica")
+
+
+@pytest.fixture
+def made(kubernetes: KubernetesCluster, tmp_path: Path) -> Iterator[SentinelPods]:
+    if kubernetes.lab is None:
+        pytest.skip("images can't be given to the nodes of a cluster that somebody else runs")
+    image, space = import_engine(kubernetes.lab, tmp_path), f"standalone-{os.urandom(2).hex()}"
+    with pods_of(kubernetes.lab, tmp_path, image, space) as pods, SentinelPods(pods).resolving() as made:
+        yield made
+
+
+@pytest.mark.long
+def test_one_pod_gets_sentinels_with_consent_and_loses_no_write(made: SentinelPods) -> None:
+    pods = made.pods
+    pods.write(STANDALONE)
+    assert ALONE in made.deploy()
+    assert made.at("cache").set("greeting", "hello")
+    before = pods.written()
+
+    pods.write(MODE)
+    code, said = pods.run("deploy")
+    assert (code, "restarts-without-replica" in said, pods.written() == before) == (4, True, True), said
+    with no_write_lost(lambda: made.at("cache-server-0")):
+        assert "proved: 1 primary, 2 replicas, 3 Sentinels" in made.deploy(*CONSENT)
+    assert (made.primary(), made.client().get("greeting")) == ("cache-server-0", "hello")
+
+    pods.write(STANDALONE)
+    code, said = pods.run("deploy", *CONSENT)
+    assert (code, "[not-alone]" in said, len(pods.uids())) == (4, True, 3), said
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not EXPORTER.exists(), reason="prometheus-redis-exporter is not installed")
+def test_one_pod_with_tls_an_exporter_a_node_port_and_a_backup(made: SentinelPods) -> None:
+    pods = made.pods
+    import_programs(pods.lab, pods.directory, SIDECARS, {"/redis_exporter": str(EXPORTER)})
+    users = "users: {metrics: {role: exporter, password: {env: NEXT_PASSWORD}}}"
+    more = f'mode: standalone\ntls: true\n{users}\nexporter: {{image: "{SIDECARS}"}}'
+    pods.write((MODE[0], more))
+    assert ALONE in made.deploy()
+    assert "nothing was changed" in made.deploy()
+    made.login |= {"ssl": True, "ssl_ca_certs": str(pods.directory / "tls/ca.crt")}
+    assert made.at("cache").set("greeting", "hello")
+    assert scrape(9121, made.addresses["cache-server-0"])["redis_up"] == 1
+    for words in (("drift",), ("backup", "--to", "sets"), ("remove", "--data", "confirm_data=cache")):
+        code, said = pods.run(*words)
+        assert code == 0, said
+    pods.kubectl("wait", "--for=delete", "pods,pvc", "--all", "--timeout=120s")
+
+    outside = "  expose: {type: NodePort, sourceRanges: [10.0.0.0/8]}\n  storage:"
+    pods.write(STANDALONE, ("  storage:", outside))
+    code, said = pods.run("restore", "--from", "sets")
+    assert (code, ALONE in said) == (0, True), said
+    port = pods.kubectl("get", "service", "cache-outside", "--output=jsonpath={.spec.ports[0].nodePort}")
+    node = pods.kubectl("get", "pod", "cache-server-0", "--output=jsonpath={.status.hostIP}")
+    assert redis.Redis(node, int(port), password=CANARY, socket_timeout=10).get("greeting") == b"hello"
+
+
+@pytest.mark.long
+def test_a_pod_without_room_for_a_fork_gets_a_warning(made: SentinelPods) -> None:
+    pods = made.pods
+    limit = ("  storage:", "  resources: {limits: {memory: 200Mi}}\n  storage:")
+    pods.write((MODE[0], "mode: standalone\nsettings: {maxmemory: 100mb}"), limit)
+    assert ALONE in made.deploy()
+    server = made.at("cache")
+    server.config_set("maxmemory", 0)
+    for resident, warned in ((150, False), (168, True)):
+        while server.info("memory")["used_memory_rss"] < resident << 20:
+            server.rpush("list", os.urandom(65_000))
+            time.sleep(0.002)  # the server reads its size ten times a second
+        _, said = pods.run("status")
+        assert ("[fork-lacks-memory]" in said, "of 200.0 MiB are free in its container" in said) == (warned, warned), (
+            said
+        )

@@ -1,0 +1,302 @@
+"""The main job: the wheel, and a hand-written pyinfra project with a web host beside three cache hosts.
+
+The tests share the hosts, and run in this order: first on bare hosts, then on the running cluster.
+"""
+
+import json
+import os
+import shlex
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+import redis
+from tests.kit.projects.environments import CANARY, ROOT, Result, client
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+
+SUDO_PASSWORD = "r00t-pw 'pa\"ss$"
+KEYS = 2000
+INVENTORY = """\
+import os
+
+login = {"_sudo_password": os.environ["SUDO_PASSWORD"], "ssh_config_file": "ssh_config"}
+
+web = (["web-1"], login)
+cache = (
+    [("cache-1", {"zone": "a"}), ("cache-2", {"zone": "b"}), ("cache-3", {"zone": "c"})],
+    {**login, "shardwright_instances": 2},
+)
+"""
+DEPLOY = """\
+from pyinfra import host
+from pyinfra.operations import files, server, systemd
+from shardwright.deploys import cluster
+
+server.packages(packages=["chrony"], _sudo=True)
+
+cache = cluster("cache.yml")        # a path, or a mapping with the same fields
+
+if "web" in host.groups:
+    env = files.template(src="app.env.j2", dest="/etc/app.env", urls=cache.urls, _sudo=True)
+    systemd.service("app", restarted=True, _if=env.did_change, _sudo=True)
+"""
+SPEC = """\
+name: cache
+engine: redis
+hosts: {inventory: inventory.py, group: cache}
+security: {password: {env: CACHE_PASSWORD}}
+"""
+IMPORTS = (
+    "from pyinfra import host\nfrom pyinfra.operations import server\nfrom shardwright.deploys import backup, cluster\n"
+)
+IMAGE = f"""set -e
+useradd -m -s /bin/sh ann
+printf '%s\\n' {shlex.quote(f"ann:{SUDO_PASSWORD}")} | chpasswd
+echo 'ann ALL=(root) ALL' >/etc/sudoers.d/ann
+cp -r ~deploy/.ssh ~ann/ && chown -R ann: ~ann/.ssh
+printf '[Service]\\nExecStart=/bin/sleep infinity\\n' >/etc/systemd/system/app.service
+systemctl mask chrony.service  # it would ask public time servers
+"""
+OURS = "find /etc /opt /run /usr/bin /var/lib -maxdepth 3 '(' -name 'shardwright*' -o -name 'redis*' ')'"
+
+
+class Project:
+    """The user's folder, and the hosts of its inventory."""
+
+    def __init__(self, home, lab, file_system=""):
+        self.home, self.lab, self.folder, self.packages = home, lab, home / "project", home / "packages"
+        *self.cache, self.web = hosts = lab.fresh(4, file_system=file_system)
+        self.image(hosts)
+        pip = [sys.executable, "-m", "pip", "-q"]
+        build = [*pip, "wheel", "--no-deps", "--no-build-isolation", "-w", home / "wheels", ROOT]
+        subprocess.run(build, check=True, timeout=240)
+        install = [*pip, "install", "--no-deps", "--no-compile", "--target", self.packages]
+        subprocess.run([*install, *home.glob("wheels/*.whl")], check=True, timeout=240)
+        self.folder.mkdir()
+        names = ["cache-1", "cache-2", "cache-3", "web-1"]
+        aliases = "".join(f"Host {name}\n  HostName {host.address}\n" for name, host in zip(names, hosts, strict=True))
+        login = f"Host *\n  User ann\n  IdentityFile {self.web.ssh_key}\n  UserKnownHostsFile {lab.known_hosts}\n"
+        self.write("ssh_config", aliases + login)
+        self.write("inventory.py", INVENTORY)
+        self.write("deploy.py", DEPLOY)
+        self.write("cache.yml", SPEC)
+        self.write("app.env.j2", "CACHE_URLS={{ urls | join(',') }}\n")
+
+    def image(self, hosts):
+        for host in hosts:
+            host.exec(["sh", "-c", IMAGE])
+            if host.machine.disk:
+                host.machine.disk.sync()
+
+    def write(self, name, text):
+        (self.folder / name).write_text(text)
+
+    def type(self, line, **variables):
+        """Run a command. shardwright comes from the wheel, and its dependencies from the environment of the tests."""
+        environ = {
+            "HOME": str(self.home),
+            "PATH": f"{self.packages}/bin:{Path(sys.executable).parent}:{os.defpath}",
+            "PYTHONPATH": str(self.packages),
+            "LANG": "C.UTF-8",
+            "CACHE_PASSWORD": CANARY,
+            "SUDO_PASSWORD": SUDO_PASSWORD,
+        }
+        done = subprocess.run(
+            shlex.split(line),
+            cwd=self.folder,
+            env=environ | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=400,
+            check=False,
+        )
+        print(f"$ {line}\n{done.stdout}exit {done.returncode}")
+        assert "Traceback" not in done.stdout
+        assert "can4ry" not in done.stdout
+        assert "r00t-pw" not in done.stdout
+        return Result(done.returncode, done.stdout, "")
+
+    def files_of_ours(self, *hosts):
+        return [line for host in hosts for line in host.exec(["sh", "-c", OURS]).stdout.split() if "-lab" not in line]
+
+    def servers(self):
+        return [client(host.address, port) for host in self.cache for port in (6379, 6380)]
+
+    def setting(self, name):
+        return {server.config_get(name)[name] for server in self.servers()}
+
+    def processes(self):
+        app = self.web.exec("systemctl show -p MainPID --value app").stdout.strip()
+        return [app, *(server.info("server")["run_id"] for server in self.servers())]
+
+    def application(self):
+        """A client that knows only the web host's file, and the password."""
+        urls = self.web.exec("cat /etc/app.env").stdout.strip().removeprefix("CACHE_URLS=").split(",")
+        assert sorted(urls) == sorted(f"redis://{host.address}:{port}" for host in self.cache for port in (6379, 6380))
+        return redis.RedisCluster.from_url(urls[-1], password=CANARY, decode_responses=True)
+
+    @contextmanager
+    def without_ssh(self, host):
+        host.exec("systemctl stop ssh")
+        try:
+            yield
+        finally:
+            host.exec("systemctl start ssh")
+
+
+@pytest.fixture(scope="module")
+def project(lab, tmp_path_factory):
+    return Project(tmp_path_factory.mktemp("home"), lab)
+
+
+@pytest.fixture(scope="module")
+def deployed(project):
+    project.first = project.type("pyinfra -y inventory.py deploy.py")
+    assert project.first.proved
+    with project.application() as application:
+        application.mset_nonatomic({f"key-{number}": number for number in range(KEYS)})
+    return project
+
+
+@pytest.fixture
+def changed(deployed):
+    """The running cluster, and a spec with another setting. Yields a function: whether the servers have that."""
+    (before,) = deployed.setting("maxmemory-samples")
+    wanted = str(int(before) + 1)
+    original = (deployed.folder / "cache.yml").read_text()
+    deployed.write("cache.yml", f"{SPEC}settings: {{maxmemory-samples: {wanted}}}\n")
+
+    def applied():
+        files = [host.exec("grep -rh ^maxmemory-samples /etc/shardwright", check=False) for host in deployed.cache]
+        written = {wanted in file.stdout for file in files}
+        (state,) = written | {value == wanted for value in deployed.setting("maxmemory-samples")}
+        return state
+
+    yield applied
+    if not applied():
+        deployed.write("cache.yml", original)
+
+
+def test_the_package_is_the_one_from_the_wheel(project):
+    result = project.type("python -c 'import shardwright; print(shardwright.__file__)'")
+    assert Path(result.out.strip()).is_relative_to(project.packages)
+
+
+def test_a_failed_operation_on_one_cache_host_leaves_all_of_them_bare(project):
+    project.write("fails.py", IMPORTS + 'server.shell(f"test {host.name} != cache-2")\ncluster("cache.yml")\n')
+    result = project.type("pyinfra -y inventory.py fails.py")
+    assert project.files_of_ours(*project.cache) == []
+    assert "[host-failed] cache-2" in result.out
+    assert result.code == 3
+
+
+def test_one_command_deploys_the_cluster_between_the_users_operations(deployed):
+    assert "16,384 of 16,384 slots served" in deployed.first.out.splitlines()[-1]
+    assert {server.cluster("info")["cluster_state"] for server in deployed.servers()} == {"ok"}
+    assert all(host.exec("test -x /usr/sbin/chronyd").returncode == 0 for host in (*deployed.cache, deployed.web))
+    assert deployed.web.exec("systemctl is-active app").stdout.strip() == "active"
+    assert deployed.files_of_ours(deployed.web) == []
+    assert deployed.files_of_ours(deployed.cache[0]) != []
+
+
+def test_the_second_run_changes_nothing(deployed):
+    before = deployed.processes()
+    result = deployed.type("pyinfra -y inventory.py deploy.py")
+    assert result.proved
+    assert "nothing was changed" in result.out
+    (total,) = [line.split() for line in result.out.splitlines() if "Grand total" in line]
+    assert total[3:5] == ["-", "-"], "pyinfra's columns Success and Error"
+    assert deployed.processes() == before
+
+
+@pytest.mark.long
+def test_the_command_line_reads_the_same_inventory(deployed):
+    assert deployed.type("shardwright plan cache.yml").code == 0
+    assert deployed.type("shardwright verify cache.yml").proved
+    result = deployed.type("shardwright deploy cache.yml")
+    assert result.proved
+    assert "nothing was changed" in result.out
+    assert len(result.out.splitlines()) <= 20
+
+
+@pytest.mark.long
+def test_a_plan_fails_as_the_run_does_if_sudo_is_refused(deployed):
+    plan, run = (deployed.type(f"shardwright {verb} cache.yml", SUDO_PASSWORD="wrong") for verb in ("plan", "deploy"))
+    assert "[sudo-refused]" in plan.out
+    assert "[sudo-refused]" in run.out
+    assert plan.code == run.code != 0
+
+
+@pytest.mark.long
+def test_a_cache_host_that_is_down_is_refused_before_any_change(deployed, changed):
+    with deployed.without_ssh(deployed.cache[1]):
+        plan, run = deployed.type("shardwright plan cache.yml"), deployed.type("pyinfra -y inventory.py deploy.py")
+    assert not changed()
+    assert "[host-unreachable] cache-2" in plan.out
+    assert "[host-unreachable] cache-2" in run.out
+    assert plan.code == run.code == 3
+
+
+def test_a_limit_to_the_web_group_leaves_the_cluster_alone(deployed, changed):
+    deployed.web.exec("rm /etc/app.env")
+    assert deployed.type("pyinfra -y inventory.py deploy.py --limit web").code == 0
+    assert not changed()
+    deployed.application().close()
+
+
+@pytest.mark.long
+def test_a_condition_that_is_false_on_all_hosts_skips_the_deploy(deployed, changed):
+    deployed.write("never.py", IMPORTS + 'cluster("cache.yml", _if=lambda: False)\n')
+    result = deployed.type("pyinfra -y inventory.py never.py")
+    assert not changed()
+    assert "cache: deploy did not run" in result.out
+    assert result.code == 0
+
+
+def test_pyinfras_preview_names_each_host_that_would_change(deployed, changed):
+    result = deployed.type("sh -c 'pyinfra --json inventory.py deploy.py 2>/dev/null'")
+    (ours,) = [step for step in json.loads(result.out)["plan"] if step["name"] == "shardwright: deploy cache"]
+    assert sorted(ours["hosts_with_change"]) == ["cache-1", "cache-2", "cache-3"]
+    assert not changed()
+
+
+@pytest.mark.long
+def test_a_condition_that_is_false_on_one_host_leaves_its_files_alone(deployed):
+    drifted = deployed.cache[:2]
+    for host in drifted:
+        host.exec("sh -c 'echo \"# by hand\" >>/etc/shardwright/cache/6379.conf'")
+    deployed.write("some.py", IMPORTS + 'cluster("cache.yml", _if=lambda: host.name != "cache-2")\n')
+    result = deployed.type("pyinfra -y inventory.py some.py")
+    files = [host.exec("cat /etc/shardwright/cache/6379.conf").stdout for host in drifted]
+    assert ["# by hand" in file for file in files] == [False, True]
+    assert "cache-2" in result.out.partition("Disconnecting")[2]
+    assert result.code == 0
+
+
+@pytest.mark.long
+def test_a_web_host_that_is_down_does_not_stop_the_cluster(deployed, changed):
+    deployed.write("plain.py", 'from pyinfra.operations import server\n\nserver.shell("true")\n')
+    with deployed.without_ssh(deployed.web):
+        plain, result = (deployed.type(f"pyinfra -y inventory.py {script}") for script in ("plain.py", "deploy.py"))
+    assert changed()
+    assert "16,384 of 16,384 slots served" in result.out
+    assert result.code == plain.code
+
+
+def test_reimaged_hosts_are_rebuilt_from_a_backup(deployed):
+    deployed.write("save.py", IMPORTS + 'backup("cache.yml", to="backups")\n')
+    assert deployed.type("pyinfra -y inventory.py save.py").code == 0
+    hosts = [*deployed.cache, deployed.web]
+    deployed.lab.reset(*hosts)
+    deployed.image(hosts)
+    assert deployed.files_of_ours(*hosts) == []
+
+    assert deployed.type("pyinfra -y inventory.py deploy.py --data from_backup=backups").proved
+    with deployed.application() as application:
+        assert application.dbsize(target_nodes=redis.RedisCluster.PRIMARIES) == KEYS
+        assert application.mget_nonatomic([f"key-{n}" for n in range(KEYS)]) == [str(n) for n in range(KEYS)]

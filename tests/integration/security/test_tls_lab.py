@@ -1,0 +1,87 @@
+"""TLS on real hosts, with Debian's Redis under systemd, reached through ssh; judged by redis-cli on the hosts."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from tests.kit.hosts.lab_cluster import Deployed
+from tests.kit.lab import Lab, LabHost
+from tests.kit.projects.environments import CANARY
+from tests.kit.waiting import wait_for
+
+pytestmark = [pytest.mark.long, pytest.mark.lab, pytest.mark.timeout(900)]
+CONFIG = "/etc/shardwright/trial"
+
+
+def ask(host: LabHost, *words: str, tls: bool = True) -> str:
+    """What redis-cli on the host says. It gets the password by stdin, since another test looks for it in arguments."""
+    trust = ["--tls", "--cacert", f"{CONFIG}/ca.crt"] if tls else []
+    script = 'read -r word; REDISCLI_AUTH=$word exec redis-cli "$@"'
+    command = ["sh", "-c", script, "sh", *trust, "-h", host.address, "--no-auth-warning", *words]
+    return host.exec(command, stdin=f"{CANARY}\n").stdout.strip()
+
+
+def test_certificates_are_renewed_through_ssh_and_a_crashed_server_asks_its_replica(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(6)
+    cluster = Deployed(tmp_path, hosts, "redis", "transport: ssh\ntls: true\nsettings: {cluster-node-timeout: 30000}")
+    first = cluster.run()
+    assert first.proved, first
+    assert cluster.run().changed_nothing
+    for host in hosts:
+        assert ask(host, "PING") == "PONG"
+        assert host.exec(["stat", "-c", "%a %U:%G", f"{CONFIG}/server.pem"]).stdout.strip() == "640 root:shardwright"
+
+    started = {host.name: ask(host, "INFO", "server").partition("process_id:")[2].split()[0] for host in hosts}
+    for host in hosts:
+        (tmp_path / f"tls/{host.name}.pem").unlink()
+    renewed = cluster.run()
+    assert renewed.proved, renewed
+    assert "load the certificates: done" in renewed.err
+    for host in hosts:
+        assert ask(host, "INFO", "server").partition("process_id:")[2].split()[0] == started[host.name]
+        served = host.exec(["sh", "-c", f"openssl s_client -connect {host.address}:6379 </dev/null | openssl x509"])
+        assert served.stdout in (tmp_path / f"tls/{host.name}.pem").read_text()
+
+    crashed = next(host for host in hosts if "role:master" in ask(host, "INFO", "replication"))
+    crashed.exec(["kill", "-9", started[crashed.name]])
+    said = "has taken over: this server starts as its replica"
+    wait_for(
+        lambda: said in crashed.exec(["journalctl", "-q", "-o", "cat", "-u", "shardwright-trial@6379"]).stdout, limit=60
+    )
+    assert cluster.run().proved
+
+
+def test_a_stopped_cluster_takes_tls_and_keeps_its_data(lab: Lab, tmp_path: Path) -> None:
+    hosts = lab.fresh(3)
+    cluster = Deployed(tmp_path, hosts, "redis")
+    assert cluster.run().proved
+    assert ask(hosts[0], "-c", "SET", "kept", "yes", tls=False) == "OK"
+    cluster.write(cluster.spec("redis", "tls: true"))
+    refused = cluster.run()
+    assert refused.code == 4, refused
+    assert "[tls-changed]" in refused.err
+
+    cluster.write(cluster.spec("redis"))
+    assert cluster.run("remove", "--data", "allow=stops-servers").code == 0
+    cluster.write(cluster.spec("redis", "tls: true"))
+    result = cluster.run()
+    assert result.proved, result
+    assert ask(hosts[0], "-c", "GET", "kept") == "yes"
+
+
+def test_a_running_cluster_takes_tls_and_a_server_starts_again_with_it(lab: Lab, tmp_path: Path) -> None:
+    """Under systemd, which waits until the server listens: in the end only on its port for TLS."""
+    hosts = lab.fresh(6)
+    cluster = Deployed(tmp_path, hosts, "redis")
+    assert cluster.run().proved
+    for more in ("tls: {port_offset: 100, plain: true}", "tls: {port_offset: 100}"):
+        cluster.write(cluster.spec("redis", more))
+        result = cluster.run()
+        assert result.proved, result
+        assert "restart" not in result.err
+    own = ("-p", "6479")
+    primary = next(host for host in hosts if "role:master" in ask(host, *own, "INFO", "replication"))
+    assert primary.exec(["systemctl", "restart", "shardwright-trial@6379"]).returncode == 0
+    wait_for(lambda: "master_link_status:up" in ask(primary, *own, "INFO", "replication"), limit=60)
+    assert cluster.run().proved

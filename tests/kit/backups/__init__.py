@@ -1,0 +1,1 @@
+"""Data to back up, destinations, and backups that are killed."""

@@ -1,0 +1,1 @@
+"""Servers that are slow, full or far away."""

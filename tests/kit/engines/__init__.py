@@ -1,0 +1,1 @@
+"""The programs that tests run: releases of the engines, stand-ins and modules."""

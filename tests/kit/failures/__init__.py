@@ -1,0 +1,1 @@
+"""What goes wrong: disks, power, memory and connections."""

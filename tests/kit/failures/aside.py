@@ -1,0 +1,48 @@
+"""The sets of data files that a server keeps aside, as an operator sees them."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+from tests.kit.loopback.servers import bundled_binary
+from tests.kit.waiting import wait_for
+
+
+def sets_of(data: Path) -> list[Path]:
+    """The oldest comes first."""
+    return sorted(data.glob("aside/[!.]*"))
+
+
+def keys_in(files: Path) -> int:
+    """How many keys a server loads from a copy of this set. It listens on no port."""
+    with tempfile.TemporaryDirectory() as scratch:
+        copy = shutil.copytree(files, Path(scratch, "data"))
+        appendonly = "yes" if (copy / "appendonlydir").exists() else "no"
+        words = [bundled_binary(), "--port", "0", "--unixsocket", "s", "--appendonly", appendonly]
+        client = redis.Redis(unix_socket_path=str(copy / "s"), retry=Retry(NoBackoff(), 0))
+        with subprocess.Popen(words, cwd=copy, stdout=subprocess.DEVNULL) as server:
+            try:
+                wait_for(lambda: (copy / "s").exists() and not client.info()["loading"], "it has loaded the files")
+                return client.dbsize()
+            finally:
+                server.kill()
+
+
+def put_back(snapshot: Path, data: Path) -> None:
+    """Replace a data directory by an earlier copy, with its times, as a snapshot of a VM does."""
+    shutil.rmtree(data)
+    shutil.copytree(snapshot, data)
+
+
+def garble(data: Path) -> None:
+    """Overwrite bytes in the middle of the largest file that the server loads."""
+    file = max([*data.glob("appendonlydir/*")] or [data / "dump.rdb"], key=lambda path: path.stat().st_size)
+    with file.open("r+b") as opened:
+        opened.seek(file.stat().st_size // 2)
+        opened.write(b"\xf0" * 100)

@@ -1,0 +1,1 @@
+"""Follow hints and the manual as a user does."""

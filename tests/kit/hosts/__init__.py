@@ -1,0 +1,1 @@
+"""Deployments on the hosts of the lab."""

@@ -1,0 +1,1 @@
+"""Data and sources for imports."""

@@ -1,0 +1,1 @@
+"""Metrics, dashboards, logs and reports."""

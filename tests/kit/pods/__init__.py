@@ -1,0 +1,1 @@
+"""Deployments on Kubernetes, their images and the chart."""

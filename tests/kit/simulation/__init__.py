@@ -1,0 +1,1 @@
+"""Runs on the fake cluster, and their checks."""

@@ -1,0 +1,1 @@
+"""Clients that write and read while a test changes the servers."""
