@@ -46,7 +46,7 @@ UNLOCKED = "SHARDWRIGHT_ENGINE_UNLOCKED"
 SECONDS = 20
 WAYS_OUT = (
     f"set {MIRROR} to a mirror that has these packages, or {ARCH}=none for a package without the engine; "
-    "see docs/install.md"
+    "see docs/start/install.md"
 )
 
 

@@ -151,7 +151,7 @@ class Roles(Shardwright):
     """
 
     def deploy(self) -> Ran:
-        """A complete deploy, as in docs/ansible.md."""
+        """A complete deploy, as in docs/hosts/ansible.md."""
         connections = Path(tempfile.mkdtemp(prefix="swr-"))
         env = environment(
             LC_ALL="C.UTF-8",

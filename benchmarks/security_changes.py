@@ -87,7 +87,7 @@ def one_round() -> Iterator[tuple[str, Told]]:
 
 
 def changes(files: Path) -> Iterator[tuple[str, str, str, str]]:
-    """Follows docs/tls.md. Yields for each deploy: its name, `tls`, the passwords, and the file that the client trusts."""
+    """Follows docs/operate/tls.md. Yields for each deploy: its name, `tls`, the passwords, and the client's CA file."""
     yield "nothing to change", PLAIN, OLD, ""
     yield "open TLS ports, encrypt links", BOTH, OLD, ""
     yield "close the plain ports", ONLY_TLS, OLD, "ca.crt"

@@ -20,6 +20,11 @@ import click
 ROOT = Path(__file__).resolve().parents[1]
 INDEX = Path("docs/README.md")
 _LINK = re.compile(r"\]\((?!https?:)([^)#\s]+)[^)]*\)")
+_REDIRECT = """<!doctype html>
+<title>Moved</title>
+<script>location.replace("{target}" + location.hash)</script>
+<a href="{target}">This page has moved.</a>
+"""
 _COLOURS = (("light", "default", "lucide/sun"), ("dark", "slate", "lucide/moon"))
 
 
@@ -38,7 +43,16 @@ def build_site(root: Path, output: Path) -> str:
             return click.unstyle(done.stdout + done.stderr)
         shutil.rmtree(output, ignore_errors=True)
         shutil.copytree(Path(scratch, "site"), output)
+    _write_redirects(root, output)
     return ""
+
+
+def _write_redirects(root: Path, output: Path) -> None:
+    """Let docs/NAME/ lead to docs/FOLDER/NAME/, with the anchor. Up to 0.5.0, pages had the shorter address."""
+    for page in root.glob("docs/*/*.md"):
+        redirect = output / "docs" / page.stem / "index.html"
+        redirect.parent.mkdir(exist_ok=True)
+        redirect.write_text(_REDIRECT.format(target=f"../{page.parent.name}/{page.stem}/"))
 
 
 def _links(root: Path, page: Path, text: str) -> list[Path]:

@@ -1,6 +1,6 @@
 # One primary, two replicas and three Sentinels on this machine, as the current user, without root or systemd.
 # Servers: 127.0.0.1:7100-7102. Sentinels: 27100-27102. All files are under .shardwright/ha in the checkout.
-# docs/sentinel.md says how to use it, docs/spec.md describes every field.
+# docs/start/sentinel.md says how to use it, docs/reference/spec.md describes every field.
 name: ha
 mode: sentinel
 engine: bundled

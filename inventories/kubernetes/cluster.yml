@@ -1,4 +1,4 @@
-# Three shards in pods, with a replica each. docs/kubernetes.md says what each field means there.
+# Three shards in pods, with a replica each. docs/kubernetes/kubernetes.md says what each field means there.
 name: cache
 platform: kubernetes
 engine: valkey

@@ -1,5 +1,5 @@
 # The test lab: six real Debian hosts with systemd and sshd on this machine (as root: python3 -m tests.kit.lab up 6).
-# Redis comes from the hosts' own packages. Every field is described in docs/spec.md.
+# Redis comes from the hosts' own packages. Every field is described in docs/reference/spec.md.
 # Addresses, key and host keys are those of the first lab of a machine; `python3 -m tests.kit.lab inventory` shows yours.
 name: lab
 engine: redis # or bundled

@@ -1,5 +1,5 @@
 # A whole cluster on this machine: six servers on 127.0.0.1:7000-7005, as the current user, without root or systemd.
-# Everything it writes is under .shardwright/local in the checkout. Every field is described in docs/spec.md.
+# Everything it writes is under .shardwright/local in the checkout. Every field is described in docs/reference/spec.md.
 name: local
 engine: bundled
 shards: 3

@@ -3,7 +3,7 @@
 #   export SHARDWRIGHT_PASSWORD=...          # in CI: a secret of the pipeline
 #   pyinfra -y inventories/staging/inventory.py deploy/cluster.py
 #
-# What is commented out shows a default or an alternative. Every field is described in docs/spec.md.
+# What is commented out shows a default or an alternative. Every field is described in docs/reference/spec.md.
 # Relative paths are relative to the directory of this file.
 
 name: staging # goes into unit names and paths on the hosts

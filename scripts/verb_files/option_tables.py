@@ -16,8 +16,8 @@ from shardwright.model.run import Command
 INTRODUCTION = """\
 # Options
 
-An option is a flag of the command, a name for pyinfra, and a variable of the [Ansible role](../ansible.md). With
-pyinfra, give it as `--data NAME=VALUE`, or as an argument of the [Python function](../pyinfra.md#functions).
+An option is a flag of the command, a name for pyinfra, and a variable of the [Ansible role](../hosts/ansible.md). With
+pyinfra, give it as `--data NAME=VALUE`, or as an argument of the [Python function](../hosts/pyinfra.md#functions).
 
 A switch without a default is off. With `--data`, write `yes` or `no` for a switch, and separate hazards or servers by
 commas. [commands.md](commands.md) also has the flags that only the command line takes, such as `--dry` and `--limit`."""

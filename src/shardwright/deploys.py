@@ -1,4 +1,4 @@
-"""What deploy scripts import: one function for each verb. Stable. Needs pyinfra. See docs/pyinfra.md."""
+"""What deploy scripts import: one function for each verb. Stable. Needs pyinfra. See docs/hosts/pyinfra.md."""
 
 from shardwright.frontends.pyinfra.host_keys import check_host_keys
 from shardwright.frontends.pyinfra.verbs import (

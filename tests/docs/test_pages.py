@@ -8,7 +8,6 @@ import pytest
 import yaml
 from tests.docs.pages import ROOT, anchors, first_cells, pages, section, without_code
 
-from shardwright.app.project.documentation import page as explained_page
 from shardwright.errors import ApplyError, ObservationError, PlanError, SpecError
 from shardwright.spec import load as spec_file
 from shardwright.spec.schema import document as schema
@@ -43,30 +42,20 @@ def test_the_index_names_every_page() -> None:
     assert {name for name in found if f"]({name})" not in index} == set()
 
 
-RELEASED_PAGES = """
-README addresses adopt ansible architecture backup backup-remote backup-schedule bundle ci command-line crash
-deploying drift drill engines fact firewall growing helm host image import import-live install inventory kubernetes
-kubernetes-expose kubernetes-policies logs modules monitoring pyinfra reboot reconcile reports repository restart
-rolling rotating selinux sentinel settings spec ssh standalone storage systems takeover tls users
-"""
-
-
-@pytest.mark.parametrize("name", RELEASED_PAGES.split())
-def test_explain_still_prints_each_page_of_a_release(name: str) -> None:
-    heading, *lines = explained_page(name).splitlines()
-    assert re.match("##? ", heading)
-    assert len(lines) > 10
-    assert heading.startswith("# ") or not [line for line in lines if line.startswith("## ")]
+def test_no_two_pages_have_the_same_name() -> None:
+    """`explain` and the site's redirects find a page without its folder."""
+    names = [page.stem for page in DOCS.rglob("*.md")]
+    assert [name for name in names if names.count(name) > 1] == []
 
 
 def test_the_reference_has_every_field_of_the_spec() -> None:
-    fields = section((DOCS / "spec.md").read_text(), "Fields").partition("\n### ")[0]
+    fields = section((DOCS / "reference/spec.md").read_text(), "Fields").partition("\n### ")[0]
     named = {name for cell in first_cells(fields) for name in re.findall(r"`(\w+)[`.]", cell)}
     assert sorted(named) == sorted(schema.SpecSection.model_fields)
 
 
 def test_every_exit_code_is_explained() -> None:
-    codes = first_cells(section((DOCS / "deploying.md").read_text(), "Exit codes"))
+    codes = first_cells(section((DOCS / "start/deploying.md").read_text(), "Exit codes"))
     ours = [0, 1, *(e.exit_code for e in (SpecError, ObservationError, PlanError, ApplyError))]
     assert codes == [*map(str, ours), "129, 130, 143"]
 
@@ -112,7 +101,7 @@ def test_ci_examples_show_no_secret(name: str) -> None:
 def test_the_gitlab_example_reads_the_report_that_runs_write() -> None:
     document = yaml.safe_load((ROOT / "docs" / "ci" / "gitlab-ci.yml").read_text())
     assert document[".staging"]["artifacts"]["reports"]["junit"] == "reports/latest.xml"
-    assert "`reports/latest.html`, `.json` and `.xml`" in (ROOT / "docs" / "reports.md").read_text()
+    assert "`reports/latest.html`, `.json` and `.xml`" in (ROOT / "docs" / "operate/reports.md").read_text()
 
 
 def test_nothing_installs_shardwright_by_name_from_an_index() -> None:

@@ -163,7 +163,7 @@ def test_the_commands_work_in_their_order(checkout: Checkout) -> None:
 
 def test_init_writes_an_environment_that_loads(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path / "shardwright")
-    (init,) = commands((ROOT / "docs/command-line.md").read_text())
+    (init,) = commands((ROOT / "docs/start/command-line.md").read_text())
     done = checkout.run(init)
     assert done.returncode == 0, done.stdout
     load = (

@@ -22,7 +22,7 @@ STEP = re.compile(r"^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```$)?", re.MULTILINE
 
 def test_the_tutorial_runs_as_written(tmp_path: Path) -> None:
     with block(8) as ports:
-        page = (ROOT / "docs/tutorial.md").read_text()
+        page = (ROOT / "docs/start/tutorial.md").read_text()
         steps = STEP.findall(re.sub(r"(?<!\d)700([0-7])\b", lambda found: str(ports[int(found[1])]), page))
         assert len(steps) == page.count("```sh")
         assert sum(bool(shown) for _, shown in steps) == page.count("```text")

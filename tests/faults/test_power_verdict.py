@@ -20,7 +20,7 @@ UP, DOWN = Service(5), Service(None)
 
 
 def test_the_manual_lists_the_states_in_which_the_judge_lets_a_shard_stay_down():
-    text = section((ROOT / "docs/crash.md").read_text("utf-8"), "When a shard stays down").partition("\n#")[0]
+    text = section((ROOT / "docs/recover/crash.md").read_text("utf-8"), "When a shard stays down").partition("\n#")[0]
     names = [re.match(r"\*\*([\w ]+)", cell)[1] for cell in first_cells(text)]
     assert sorted(names) == sorted([*MAY_STAY_DOWN, *NEVER_AFTER_A_CUT])
 

@@ -1,6 +1,6 @@
 """A report and its run as JSON values, for programs. Keys may be added, but are never renamed or removed.
 
-`schema` increases when the meaning of a key changes. `docs/reports.md` lists every key, and a test compares them.
+`schema` increases when the meaning of a key changes. `docs/operate/reports.md` lists every key, and a test compares them.
 """
 
 from __future__ import annotations

@@ -331,7 +331,7 @@ def test_a_write_to_the_target_fails_the_proof_and_the_source_takes_writes(sourc
 
 
 def test_a_user_with_tls_who_may_not_replicate_copies_by_scan(tmp_path, into) -> None:
-    """The user has the rights that docs/import.md lists for each way."""
+    """The user has the rights that docs/migrate/import.md lists for each way."""
     ca = Authority(tmp_path)
     (cert, key), (client_cert, client_key) = ca.leaf("server", "127.0.0.1"), ca.leaf("client", "127.0.0.1")
     tls = {"tls-cert-file": str(cert), "tls-key-file": str(key), "tls-ca-cert-file": str(ca.cert)}

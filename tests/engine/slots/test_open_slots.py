@@ -78,7 +78,7 @@ PLACES = ["nowhere", "source", "both", "target"]
 @pytest.mark.long
 @releases("redis-7.0")
 def test_redis_py_needs_help_to_follow_an_ask_to_a_new_primary(tmp_path: Path, binary: Path) -> None:
-    """When it no longer does, delete `ClusterClient` and the warning in docs/growing.md."""
+    """When it no longer does, delete `ClusterClient` and the warning in docs/operate/growing.md."""
     with formed(tmp_path, 7, binary=binary) as made:
         source, spare = made[SOURCE], made[6]
         spare.execute_command("CLUSTER", "MEET", "127.0.0.1", made.ports[SOURCE])

@@ -25,7 +25,7 @@ MAY_STAY_DOWN = {
     "Stale primary": lambda shard: shard.replica_is_absent and not shard.is_append_only,
     "Absent primary": lambda shard: shard.primary_is_absent,
 }
-"""By their names in docs/crash.md. Each needs a host that has not returned with its disk."""
+"""By their names in docs/recover/crash.md. Each needs a host that has not returned with its disk."""
 NEVER_AFTER_A_CUT = ("No majority", "No intact copy")
 """The other states of that page. They excuse nothing here: two of three hosts return, and only the cut harms a disk."""
 

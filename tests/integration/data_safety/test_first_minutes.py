@@ -181,7 +181,7 @@ def test_the_playbook_that_init_prints_is_in_the_wheel(me: Newcomer) -> None:
         (me.folder / "lib" / package).symlink_to(Path(import_module(package).__path__[0]))
     ansible = 'export PYTHONPATH=$PWD/lib; ansible-playbook() { python -m ansible.cli.playbook "$@"; };'
     command = next_commands(me.types(f"{ansible} shardwright init here")[1])[-1].partition("#")[0]
-    assert command.replace("here", "cache").strip() in (ROOT / "docs/ansible.md").read_text()
+    assert command.replace("here", "cache").strip() in (ROOT / "docs/hosts/ansible.md").read_text()
     spec = me.folder / "inventories/here/cluster.yml"
     with block(6) as ports:
         text = spec.read_text().replace("7000, 7001, 7002, 7003, 7004, 7005", ", ".join(map(str, ports)))

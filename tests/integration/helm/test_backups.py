@@ -200,7 +200,7 @@ def import_file(pods: Pods, dump: Path) -> tuple[int, str]:
 
 
 def test_an_import_that_needs_a_third_engine_runs_outside(pods: Pods, tool_image: str) -> None:
-    """The steps of "With Helm" in docs/import.md, from Redis 8 to Valkey."""
+    """The steps of "With Helm" in docs/migrate/import.md, from Redis 8 to Valkey."""
     program = release_or_skip("redis", "8.8")
     with old_server(pods.directory, program) as old:
         fill(old)

@@ -8,7 +8,7 @@ from tests.kit.projects.environments import ROOT
 from tests.released.project import helm_values
 
 pytestmark = needs_helm
-MANUAL = (ROOT / "docs/helm-migration.md").read_text()
+MANUAL = (ROOT / "docs/migrate/helm-migration.md").read_text()
 
 
 def test_each_misplaced_value_is_told_its_place_at_once():
@@ -45,7 +45,7 @@ def test_the_table_for_other_charts_names_our_values():
     assert (len(names) > 20, names - {*helm_values(CHART)}) == (True, set())
 
 
-@pytest.mark.parametrize("page", ["helm.md", "helm-migration.md"])
+@pytest.mark.parametrize("page", ["kubernetes/helm.md", "migrate/helm-migration.md"])
 def test_the_first_example_gives_the_servers_requests(page):
     result = template((ROOT / "docs" / page).read_text().split("```")[1].removeprefix("yaml"))
     assert '"cpu": "500m"' in result.stdout, result.stderr

@@ -79,7 +79,7 @@ def test_a_growth_that_needs_consent_makes_no_pod(release: Release) -> None:
 
 @pytest.mark.long
 def test_helm_shrinks_and_the_volumes_outlive_a_removal(release: Release) -> None:
-    """The steps of docs/helm.md."""
+    """The steps of docs/kubernetes/helm.md."""
     pods = release.pods
     write(pods, 4)
     release.run("install")

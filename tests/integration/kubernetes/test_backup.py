@@ -226,7 +226,7 @@ def run_job(pods: Pods, cron_job: str) -> str:
 
 @pytest.mark.long
 def test_a_cron_job_makes_a_backup_that_its_drill_and_a_restore_accept(source: Pods, target: Pods) -> None:
-    """The steps for CronJobs in docs/backup.md."""
+    """The steps for CronJobs in docs/recover/backup.md."""
     project = target.directory / "project"
     spec = (source.directory / "cluster.yml").read_text().replace("  kubeconfig: deployer.kubeconfig\n", "")
     (project / "inventories/saved").mkdir(parents=True)

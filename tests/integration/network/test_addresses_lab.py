@@ -207,7 +207,7 @@ class Sentinels(Project):
 
     def translates_itself(self, name):
         """Type the rule of the documentation."""
-        rule = re.search(r"iptables -t .*", (ROOT / "docs/network.md").read_text())[0]
+        rule = re.search(r"iptables -t .*", (ROOT / "docs/hosts/network.md").read_text())[0]
         rule = rule.replace("203.0.113.11", self.address(name)).replace("10.0.0.11", PRIVATE)
         self.routers[name].on_host(*rule.split())
 

@@ -137,7 +137,7 @@ def test_an_application_finds_the_primary_and_a_second_run_changes_nothing(deplo
 
 
 def test_the_pages_client_works_with_the_password_that_it_tells_how_to_give(deployed: Deployment) -> None:
-    (example,) = blocks((ROOT / "docs/sentinel.md").read_text("utf-8"), "python")
+    (example,) = blocks((ROOT / "docs/start/sentinel.md").read_text("utf-8"), "python")
     for shown, port in zip((27100, 27101, 27102), deployed.ports, strict=True):
         example = example.replace(str(shown), str(port + 20_000))
     example = example.replace(")])", ')], password=WORD, sentinel_kwargs={"password": WORD})')

@@ -20,7 +20,7 @@ if given["client"] == "sentinel":
     app.conf.broker_transport_options = {"master_name": given["primary_name"], "sentinel_kwargs": login}
 elif sys.argv[2] == "send":
     urls = urls[:1]  # its only retry would go to the next proxy, which may not have moved yet
-if given.get("retries"):  # the one option that docs/clients.md advises
+if given.get("retries"):  # the one option that docs/start/clients.md advises
     app.conf.broker_transport_options = {**app.conf.broker_transport_options, "retry_on_timeout": True}
 app.conf.update(broker_url=";".join(urls), broker_use_ssl=tls, task_default_queue=given["queue"])
 

@@ -1,4 +1,4 @@
-"""The commands of `docs/incidents.md`, for tests that type them."""
+"""The commands of `docs/recover/incidents.md`, for tests that type them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from tests.docs.pages import ROOT, section
 
-PAGE = (ROOT / "docs/incidents.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/recover/incidents.md").read_text(encoding="utf-8")
 
 
 def lines_of(title: str) -> list[str]:

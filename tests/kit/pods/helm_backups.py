@@ -1,4 +1,4 @@
-"""The steps of docs/helm.md for backups and restores, for tests and the benchmark."""
+"""The steps of docs/kubernetes/helm.md for backups and restores, for tests and the benchmark."""
 
 from __future__ import annotations
 

@@ -124,9 +124,9 @@ def test_a_bundle_that_is_not_there_is_said_in_words() -> None:
     assert "found:  no such file" in done.stderr
 
 
-@pytest.mark.parametrize("page", sorted(path.name for path in (INVENTORIES.parent / "docs").glob("*.md")))
-def test_options_of_our_commands_that_a_page_shows_are_there(page: str) -> None:
-    text = (INVENTORIES.parent / "docs" / page).read_text(encoding="utf-8")
+@pytest.mark.parametrize("page", sorted(INVENTORIES.parent.glob("docs/**/*.md")), ids=lambda page: page.name)
+def test_options_of_our_commands_that_a_page_shows_are_there(page: Path) -> None:
+    text = page.read_text(encoding="utf-8")
     lines = [line.split("#")[0] for line in re.findall(r"^    (shardwright .*)$", text, re.M)]
     ours = [line for line in lines if not line.startswith("shardwright cli ")]  # it passes its options on to valkey-cli
     shown = {option for line in ours for option in re.findall(r"--[a-z-]+", line)}

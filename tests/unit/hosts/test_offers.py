@@ -132,7 +132,7 @@ def test_any_version_is_not_one_that_is_too_old(blueprint: Blueprint) -> None:
 def test_each_system_of_the_lab_is_known_and_the_manual_has_its_versions() -> None:
     assert [name for name, (os_id, _, version, *_) in SYSTEMS.items() if not releases_of(os_id, version)] == []
     assert releases_of("rocky", "90") == ()
-    page = (ROOT / "docs/systems.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/hosts/systems.md").read_text(encoding="utf-8")
     for system in systems():
         row = next(line for line in page.splitlines() if line.startswith(f"| {system.title} |"))
         for product, cell in zip(("redis", "valkey"), row.split("|")[2:4], strict=True):

@@ -229,5 +229,5 @@ def test_a_pod_announces_its_saved_address_at_its_start(tmp_path, expose, more, 
 
 
 def test_the_page_has_every_field():
-    fields = (ROOT / "docs/kubernetes-expose.md").read_text().partition("## Fields")[2].partition("\n## ")[0]
+    fields = (ROOT / "docs/kubernetes/kubernetes-expose.md").read_text().partition("## Fields")[2].partition("\n## ")[0]
     assert sorted(re.findall(r"(?m)^\| `(\w+)`", fields)) == sorted(ExposeSection.model_fields)

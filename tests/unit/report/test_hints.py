@@ -79,7 +79,7 @@ def refusal(command: click.Command, words: list[str], text: Text) -> str:
         given = command.make_context(
             "", [*words], **main.context_settings
         ).params  # click keeps the first names of --help
-    except (click.MissingParameter, click.BadOptionUsage) as error:
+    except (click.MissingParameter, click.BadOptionUsage, click.exceptions.NoArgsIsHelpError) as error:
         return "" if text.general else error.format_message()
     except click.UsageError as error:
         return error.format_message()

@@ -10,7 +10,7 @@ from tests.kit.monitoring import sample_reports as samples
 
 from shardwright.report.json_document import report_json
 
-DOCS = Path(__file__).parents[3] / "docs" / "reports.md"
+DOCS = Path(__file__).parents[3] / "docs" / "operate/reports.md"
 
 
 def keys(value: Any, path: str = "") -> set[str]:

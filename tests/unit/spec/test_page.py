@@ -1,4 +1,4 @@
-"""docs/spec.md says of every field what the schema does: it is there, and its default is the one that is applied."""
+"""docs/reference/spec.md says of every field what the schema does: it is there, and its default is the one that applies."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pydantic import BaseModel
 from shardwright.spec.load import loads
 from shardwright.spec.schema import document
 
-PAGE = (Path(__file__).parents[3] / "docs" / "spec.md").read_text("utf-8")
+PAGE = (Path(__file__).parents[3] / "docs" / "reference/spec.md").read_text("utf-8")
 TABLES = {
     "Fields": {
         "": document.SpecSection,

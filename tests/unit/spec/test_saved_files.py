@@ -159,7 +159,7 @@ def test_a_password_that_may_be_deployed_stays_the_same_and_gets_a_warning(tmp_p
 
 
 def test_the_page_states_the_limits():
-    page = (HERE.parents[2] / "docs/spec.md").read_text().partition("## Limits")[2]
+    page = (HERE.parents[2] / "docs/reference/spec.md").read_text().partition("## Limits")[2]
     counts = (yaml_lines.MAX_VALUES, yaml_lines.MAX_OTHER_VALUES, yaml_lines.MAX_DEPTH, host_checks.MAX_WRONG_SETTINGS)
     for count in (*counts, *yaml_lines.MAX_ENTRIES.values(), yaml_lines.MAX_BYTES, yaml_lines.MAX_CHARACTERS):
         assert f" {count:,}" in page

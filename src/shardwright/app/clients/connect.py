@@ -35,7 +35,7 @@ class EndpointFields(TypedDict):
 
 
 class Connection(TypedDict):
-    """All that a client needs. docs/clients.md explains the fields."""
+    """All that a client needs. docs/start/clients.md explains the fields."""
 
     mode: str
     client: ClientKind

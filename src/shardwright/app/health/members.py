@@ -27,7 +27,7 @@ Answers = dict[tuple[str, int], list[str]]
 
 
 class Member(TypedDict):
-    """One server or Sentinel. docs/pyinfra.md describes the fields."""
+    """One server or Sentinel. docs/hosts/pyinfra.md describes the fields."""
 
     address: str
     port: int
@@ -39,7 +39,7 @@ class Member(TypedDict):
 
 
 class Members(TypedDict):
-    """A cluster, in JSON's types. docs/pyinfra.md describes the fields."""
+    """A cluster, in JSON's types. docs/hosts/pyinfra.md describes the fields."""
 
     state: State
     reason: str

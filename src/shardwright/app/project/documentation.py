@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 from shardwright.app.project.files import source_directory
 
+FOLDERS = ("start", "hosts", "kubernetes", "operate", "recover", "migrate", "reference")
 SECTIONS = {
     "addresses": ("network", "Addresses"),
     "backup-remote": ("backup", "Back up with restic or rclone"),
@@ -31,19 +33,55 @@ SECTIONS = {
 """Names that stand for a section: its page and its title. Hints use them, and released versions know most as pages."""
 
 
-def page(name: str) -> str | None:
-    """Return the text of a page by its name without suffix, such as ``growing``; None if there is no such page."""
+def page(topic: str) -> str | None:
+    """Return the text of a page or a section; None if there is no such page.
+
+    Args:
+        topic: a name such as ``growing``, or a link such as ``../operate/growing.md#limits``. Its folder does not
+            matter, because hints and files of earlier releases name other folders.
+    """
+    path, _, anchor = topic.partition("#")
+    name = Path(path).stem
     if name in SECTIONS:
         whole, title = SECTIONS[name]
         return f"## {title}\n{_sections(whole)[title]}"
-    docs = source_directory() / "docs"
-    pages = [*docs.glob("*.md"), *docs.glob("*.yaml"), *docs.glob("ci/*.yml")]
-    return next((file.read_text("utf-8") for file in pages if file.stem == name), None)
+    for file in _files():
+        if file.stem == name:
+            return _section_at(anchor, file.read_text("utf-8"))
+    return None
+
+
+def topics() -> dict[str, list[str]]:
+    """Return the names of all pages by their folder, and those of sections and of files to copy."""
+    names: dict[str, list[str]] = {folder: [] for folder in FOLDERS}
+    names["sections"] = list(SECTIONS)
+    names["files"] = []
+    for file in _files():
+        if file.suffix != ".md":
+            names["files"].append(file.stem)
+        elif file.parent.name in FOLDERS:
+            names[file.parent.name].append(file.stem)
+    return names
 
 
 def incidents_with(code: str) -> list[str]:
     """Return the titles of the sections of the page of incidents that name this code."""
     return [title for title, text in _sections("incidents").items() if f"`{code}`" in text]
+
+
+def _files() -> list[Path]:
+    docs = source_directory() / "docs"
+    return sorted([*docs.rglob("*.md"), *docs.glob("*.yaml"), *docs.glob("ci/*.yml")], key=lambda file: file.stem)
+
+
+def _section_at(anchor: str, text: str) -> str:
+    """The section whose heading has this anchor. The whole text if none has, because headings get renamed."""
+    for heading in re.finditer(r"(?m)^(##+) (.+)\n", text):
+        marks, title = heading.groups()
+        if re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") == anchor:
+            next_heading = rf"(?m)^#{{2,{len(marks)}}} "
+            return heading[0] + re.split(next_heading, text[heading.end() :])[0]
+    return text
 
 
 def _sections(name: str) -> dict[str, str]:

@@ -2,17 +2,37 @@
 
 from __future__ import annotations
 
+import textwrap
+
 import click
 
 from shardwright.frontends.cli.command_run import exits_with_code
 from shardwright.report.output import echo_data
 
 
-@click.command()
-@click.argument("code")
+class _WithTopics(click.Command):
+    """A command whose help ends with the topics of the manual."""
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's
+        from shardwright.app.project.documentation import topics
+
+        rows = []
+        for title, names in topics().items():
+            # click would break a name at its hyphen. It leaves a paragraph alone that begins with \b.
+            lines = textwrap.fill(", ".join(names), formatter.width - 16, break_on_hyphens=False)
+            rows.append((title, f"\b\n{lines}"))
+        with formatter.section("Topics"):
+            formatter.write_dl(rows)
+
+
+@click.command(cls=_WithTopics, no_args_is_help=True)
+@click.argument("code", metavar="CODE|TOPIC")
 @exits_with_code
 def explain(code: str) -> None:
-    """Explain the code of an error, or print a page of documentation. For example: majority-lost, growing."""
+    """Explain an error code, or print a page of the manual.
+
+    For example: majority-lost, growing, or a link from a page, such as growing.md#replace-a-lost-host
+    """
     from shardwright.app.project.documentation import incidents_with, page
     from shardwright.report.codes import explain as explain_code
 

@@ -8,7 +8,7 @@ from shardwright.app.health.members import Members, members_script, no_members, 
 
 
 class Cluster(FactBase[Members]):
-    """Members, roles and health of a cluster, asked on one of its hosts. See docs/pyinfra.md.
+    """Members, roles and health of a cluster, asked on one of its hosts. See docs/hosts/pyinfra.md.
 
     A cluster that is absent or down is a value, and does not fail the host.
     """
