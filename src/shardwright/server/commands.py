@@ -92,8 +92,6 @@ def remove_canary(key: str) -> tuple[Command, ...]:
 
 RESTORING = "shardwright:restoring"
 """This key exists while a backup is restored into a cluster. Its value is the name of the set."""
-RESTORING_SETTING = ("busy-reply-threshold", "86400001")
-"""A server has this setting while it gets the keys of a lost shard."""
 END_RESTORE: Command = ("DEL", RESTORING)
 
 

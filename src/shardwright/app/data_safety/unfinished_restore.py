@@ -17,8 +17,9 @@ from shardwright.model.wire import Silence
 from shardwright.ports import Transport
 from shardwright.server import restore_access
 from shardwright.server.accounts import hash_of
-from shardwright.server.commands import RESTORING, RESTORING_SETTING
+from shardwright.server.commands import RESTORING
 from shardwright.server.replies import parse_settings, printable, text_of
+from shardwright.server.temporary_settings import RESTORING_SHARD
 
 SECONDS = 2.0
 _AGAIN = "run the same restore again: it continues"
@@ -56,7 +57,7 @@ def locked_out(cluster: str) -> Finding:
 
 def unfinished_findings(session: Session, transport: Transport) -> tuple[Finding, ...]:
     """Return an error if a server has the restore marker or only a part of a lost shard, and one for an import."""
-    (name, value), cluster = RESTORING_SETTING, session.environment.spec.name
+    (name, value), cluster = RESTORING_SHARD.pair, session.environment.spec.name
     asked = dict.fromkeys(session.mode.servers.nodes, (("GET", RESTORING), ("CONFIG", "GET", name), READ_MARK))
     restores, imports = [], []
     for seat, answer in transport.ask(asked, timeout=SECONDS).items():

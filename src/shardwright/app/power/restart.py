@@ -25,6 +25,7 @@ from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import count, listed
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.control.undo_leftovers import undo_steps
 from shardwright.ports import Supervisor
 from shardwright.server.sized_defaults import SIZED_DEFAULTS
 
@@ -94,7 +95,8 @@ class _Planned:
 
 def _plan(session: Session, context: RunContext) -> _Planned:
     seen = session.mode.preview_plan(context)
-    if others := [step for step in seen.made.steps if not _belongs_to_restart(step)]:
+    repairs = undo_steps(session.mode.servers, context.transport, sharded=session.environment.spec.mode.sharded)
+    if others := [step for step in seen.made.steps if step not in repairs and not _belongs_to_restart(step)]:
         more = count(len(others), "other step")
         text = f"the servers differ from cluster.yml, so a restart would take {more}, such as: {others[0]}"
         raise PlanError("changes-pending", text, hint=f"shardwright deploy {ENVIRONMENT}  first; then restart")

@@ -21,6 +21,7 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.last_writes import await_loaded, release_writes
 from shardwright.modes.replication.recovery import Recovery
+from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +112,7 @@ class _Starting(Job[StartStep]):
         with session.context() as context:
             release_writes(session.environment.servers.nodes, context.transport)
             session.mode.await_ready(context)
+            undo_leftovers(session.environment.servers, context, sharded=session.environment.spec.mode.sharded)
             if self._surveyed:  # replicas may have taken over, so that one host has most primaries
                 session.mode.spread_primaries(context)
             findings = (*session.findings(), *unfinished_findings(session, context.transport))

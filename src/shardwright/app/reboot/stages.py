@@ -21,6 +21,7 @@ from shardwright.model.reboot import BootState, Turn
 from shardwright.model.report import Report, Severity
 from shardwright.model.saved_plan import digest
 from shardwright.model.wording import listed
+from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 from shardwright.platforms.hosts.control.host_access import HostInspection
 from shardwright.platforms.hosts.control.rebooter import control_machine
 
@@ -49,6 +50,7 @@ def reboot(session: Session) -> None:
             # An interrupted run may have left a replica that still copies, or half a failover.
             job.servers.settle()
         _require_healthy(session.mode.verify(replace(job.context, progress=no_progress), extra_findings=()).report)
+        undo_leftovers(session.mode.servers, job.context, sharded=session.environment.spec.mode.sharded)
         _execute(session, job)
 
 
@@ -111,6 +113,7 @@ def _refuse_shared_kernels(states: Mapping[str, BootState]) -> None:
 def _require_healthy(report: Report) -> None:
     """Too many primaries in one failure domain are no obstacle: each handover may cause that, and the run ends it."""
     errors = [finding for finding in report.findings if finding.severity is Severity.ERROR]
+    errors = [finding for finding in errors if finding.code != "setting-temporary"]  # the run undoes them
     if errors := [finding for finding in errors if not finding.code.endswith("-loss-fatal")]:
         lines = "".join(f"\n- [{finding.code}] {finding.message}" for finding in errors[:SHOWN])
         text = f"the deployment is not healthy, so no host may go down:{lines}"

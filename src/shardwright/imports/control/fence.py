@@ -19,8 +19,9 @@ from shardwright.server.command_calls import Calls, calls_in
 from shardwright.server.commands import REWRITE_CONFIGURATION, config_set
 from shardwright.server.error_replies import is_unavailable, lacks_right
 from shardwright.server.replies import number, parse_settings
+from shardwright.server.temporary_settings import FENCE, FENCE_LAG
 
-REPLICAS, LAG = "min-replicas-to-write", "min-replicas-max-lag"
+REPLICAS, LAG = FENCE.name, FENCE_LAG.name
 FENCED = 1_000_000
 """Added to `REPLICAS`. Twice, if `LAG` was 0, which turns that setting off and so had to change, too."""
 _READ: Command = ("CONFIG", "GET", "min-replicas-*")
@@ -170,13 +171,13 @@ def _may_have_stored(info: Mapping[str, str]) -> bool:
 def _setting(settings: _Settings) -> list[Command]:
     old = number(settings, REPLICAS)
     if number(settings, LAG):
-        return [config_set(REPLICAS, str(FENCED + old))]
-    return [config_set(REPLICAS, str(2 * FENCED + old)), config_set(LAG, "10")]
+        return [FENCE.command(str(FENCED + old))]
+    return [FENCE.command(str(2 * FENCED + old)), FENCE_LAG.command()]
 
 
 def _lifting(settings: _Settings) -> list[Command]:
     times, old = divmod(number(settings, REPLICAS), FENCED)
-    return [*([config_set(LAG, "0")] if times > 1 else []), config_set(REPLICAS, str(old))]
+    return [*([FENCE_LAG.command("0")] if times > 1 else []), FENCE.command(str(old))]
 
 
 def _require_none(faults: Mapping[Seat, str]) -> None:

@@ -24,7 +24,8 @@ from shardwright.model.slot_steps import CancelImport, CloseSlot, NameOwner
 from shardwright.model.wire import Command
 from shardwright.modes.cluster.migration_commands import SlotMark, cancel_task, set_slot
 from shardwright.ports import Addresses
-from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, RESET_STATISTICS, config_set
+from shardwright.server.commands import FLUSH_ALL, FLUSH_FUNCTIONS, RESET_STATISTICS
+from shardwright.server.temporary_settings import configure_commands
 
 REFRESH_TIME_SERIES: Command = ("TIMESERIES.REFRESHCLUSTER",)
 """That of `RefreshTimeSeries`."""
@@ -43,8 +44,8 @@ def commands(step: Step, addresses: Addresses) -> tuple[Command, ...]:
         ObservationError: a peer has no address.
     """
     match step:
-        case Configure(setting=name, value=value):
-            return (config_set(name, value),)
+        case Configure():
+            return configure_commands(step)
         case SetEpoch(epoch=epoch):
             return (("CLUSTER", "SET-CONFIG-EPOCH", epoch),)
         case RaiseEpoch():  # Redis tells the others of its epoch only with the next message

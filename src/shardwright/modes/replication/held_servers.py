@@ -43,6 +43,12 @@ def is_unsynced(server: ObservedServer) -> bool:
     return delay.isdecimal() and _ENDLESS <= int(delay) < int(FOR_EVER)
 
 
+def has_hold(settings: Mapping[str, str]) -> bool:
+    """Whether a server with these settings is held or unsynced."""
+    delay = settings.get(COPY_DELAY, "")
+    return delay.isdecimal() and int(delay) >= _ENDLESS
+
+
 def without_hold(settings: Mapping[str, str]) -> dict[str, str]:
     """The settings that no hold overrides."""
     return {name: value for name, value in settings.items() if name not in HOLD_SETTINGS}

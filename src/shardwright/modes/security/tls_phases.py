@@ -17,12 +17,13 @@ from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import ChangeTls
 from shardwright.model.wording import count
+from shardwright.server.temporary_settings import CLOSING_LINKS
 
 LIMIT = 30.0
 LINKS_LIMIT = 120.0
 """Redis 7.0 learns a peer's new port within half of cluster-node-timeout."""
 AUTH, TRUSTED = "tls-auth-clients", "tls-ca-cert-file"
-LINKS, CLOSING = "cluster-link-sendbuf-limit", "1"
+LINKS, CLOSING = CLOSING_LINKS.pair
 """With this limit, a server closes all its cluster bus links ten times a second. It is set only for a moment."""
 OPTIONS = {"tls-auth-clients-user": "off", "tls-expected-peer-name": "", "tls-auto-reload-interval": "0"}
 """Settings that only some versions know, with their values if the file has none. Each server is asked which it knows.

@@ -17,6 +17,7 @@ from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.commands import RELEASE_WRITES, RESET_STATISTICS, config_set, config_set_all, hold_writes
 from shardwright.server.logins import admit_commands
+from shardwright.server.temporary_settings import configure_commands
 from shardwright.spec.model import Security
 
 CLOSE_CLIENTS: tuple[Command, ...] = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
@@ -67,7 +68,7 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
             options = (word for option in topology.options for word in option)
             return watch, ("SENTINEL", "SET", name, *words, *options)
         case Configure(node=node, setting=option, value=value):
-            return (set_option(name, option, value) if node in topology.sentinels else config_set(option, value),)
+            return (set_option(name, option, value),) if node in topology.sentinels else configure_commands(step)
         case ForgetLost():
             return (("SENTINEL", "RESET", name),)
         case StopMonitoring():

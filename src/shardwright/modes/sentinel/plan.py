@@ -46,6 +46,7 @@ from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watc
 from shardwright.modes.sentinel.state import State, awaits_release, busy, outvoted
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
+from shardwright.modes.settings.leftovers import lost_defaults
 from shardwright.modes.settings.setting_hazards import setting_hazards
 from shardwright.modes.settings.setting_trials import buffer_steps, setting_phases, setting_steps, untried_settings
 
@@ -215,6 +216,8 @@ def _settings(topology: Topology, state: State, primary: Seat, rolled: Sequence[
     for seat, view in asked.items():
         differs += setting_steps(seat, view, without_hold(wanted) if is_unsynced(view) else wanted)
         differs += setting_steps(seat, view, state.own_settings.get(seat, {}))
+    for seat, view in state.staying.items():
+        differs += setting_steps(seat, view, lost_defaults(topology, view.settings))
     failover = next((step for step in steps_of(rolled) if isinstance(step, Failover)), None)
     lent = {(failover.node, PRIORITY)} if failover is not None else set()
     earlier = {*_buffers(topology, state, primary), *_releases(topology, state, topology.nodes)}

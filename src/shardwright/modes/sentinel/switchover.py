@@ -14,8 +14,9 @@ from shardwright.model.seat import Seat
 from shardwright.modes.replication.hand_over import Candidate, successor
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
+from shardwright.server.temporary_settings import PREFERRED_REPLICA
 
-PREFERRED = "1"
+PREFERRED = PREFERRED_REPLICA.value
 """The priority that the next primary gets for the failover."""
 PREFER_LIMIT = 45.0
 """Time limit in seconds until Sentinels know a new priority. They read priorities every 10 s."""
@@ -63,7 +64,7 @@ def is_preferred(seat: Seat, topology: Topology, state: State) -> bool:
 def switchover_phases(topology: Topology, state: State, primary: Seat, heir: Seat) -> tuple[Phase, ...]:
     """Make `heir` the primary, then restore its priority."""
     usual = dict(topology.settings)[PRIORITY]
-    prefer = Configure(heir, PRIORITY, PREFERRED, temporary=True)
+    prefer = PREFERRED_REPLICA.step(heir)
     ready = state.servers[heir].settings.get(PRIORITY) == PREFERRED and is_preferred(heir, topology, state)
     return (
         *(() if ready else (Phase("prefer the next primary", (prefer,), Until.CONFIGURED, PREFER_LIMIT),)),

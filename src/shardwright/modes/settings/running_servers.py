@@ -12,14 +12,16 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.server_modules import ModuleState
-from shardwright.model.wording import count
+from shardwright.model.wording import count, listed
 from shardwright.modes.replication.held_servers import is_held, is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.settings.leftovers import leftovers
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.modules import missing_modules, module_differences
 from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
+from shardwright.server.temporary_settings import STOPPING
 
 _RESTART = "run a deploy: it restarts servers if that is safe"
 
@@ -39,6 +41,7 @@ def running(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[
         yield from _advised(wanted, product, version)
         yield from _faults(product, version)
     settings = [finding for seat, server in servers.items() for finding in _settings(wanted, seat, server)]
+    settings += _leftovers(wanted, servers)
     yield from settings
     yield from module_findings(wanted, servers)
     found = sorted({f"{server.product} {server.version}" for server in servers.values()})
@@ -106,9 +109,34 @@ def _faults(product: str, text: str) -> Iterator[Finding]:
         yield Finding("version-faulty", Severity.WARNING, engine, f"{engine} {fault.text}", hint)
 
 
+def _leftovers(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
+    stopping = []
+    for seat, server in servers.items():
+        for row, usual in leftovers(wanted, server.settings, sharded=wanted.sharded).items():
+            if row is STOPPING:
+                stopping.append(seat)
+                continue
+            message = f"{seat} runs with {row.name} {row.value}, wanted {usual}: a {row.purpose} sets that for a while"
+            hint = f"if that run has ended,  shardwright deploy {ENVIRONMENT}  undoes it. To keep it, set it in cluster.yml"
+            yield Finding("setting-temporary", Severity.ERROR, str(seat), message, hint)
+    if stopping:
+        yield unfinished_stop(wanted.name, f"a stop has not finished; still running: {listed(stopping)}")
+
+
+def unfinished_stop(name: str, message: str) -> Finding:
+    """The finding for a deployment that is partly stopped."""
+    hint = (
+        f"to serve clients again: shardwright start {ENVIRONMENT}  "
+        f"To finish the stop: shardwright stop {ENVIRONMENT} --allow stops-servers"
+    )
+    return Finding("stop-incomplete", Severity.ERROR, name, message, hint)
+
+
 def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
     absent = missing_modules(wanted.modules, server.modules or ())
     settings = {**dict(wanted.settings), **dict(wanted.live)}
+    for row in leftovers(wanted, server.settings, sharded=wanted.sharded):
+        settings.pop(row.name, None)  # `_leftovers` reports this
     if is_unsynced(server):
         settings = without_hold(settings)
         message = f"{seat} has restarted as a replica, and is still held: it is excluded from failover"

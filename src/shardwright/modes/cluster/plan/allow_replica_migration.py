@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from shardwright.engines.product import Capability
-from shardwright.model.plan import Configure, Phase, Until, steps_of
+from shardwright.model.plan import Phase, Until, steps_of
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
 from shardwright.model.slots import SlotSet
@@ -32,8 +32,9 @@ from shardwright.modes.cluster.replication_histories import awaits_other_history
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.server.temporary_settings import REPLICA_MIGRATION
 
-SETTING = "cluster-allow-replica-migration"
+SETTING = REPLICA_MIGRATION.name
 
 
 def allow_replica_migration_phase(
@@ -55,12 +56,12 @@ def allow_replica_migration_phase(
     others = (n for n in state.nodes.values() if n.seat.redirects or (migrates and n.seat not in sources))
     pinned = {n.seat for n in others if any(moving)}
     steps = tuple(
-        Configure(seat, SETTING, "no", temporary=True)
+        REPLICA_MIGRATION.step(seat, "no")
         for seat, node in state.nodes.items()
         if (seat in pinned or awaits_other_history(node, state)) and node.view.settings.get(SETTING) == "yes"
     )
     steps += tuple(
-        Configure(source, SETTING, "yes", temporary=True)
+        REPLICA_MIGRATION.step(source, "yes")
         for source in sources
         if state.nodes[source].view.settings.get(SETTING) == "no"
     )

@@ -24,6 +24,7 @@ from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.held_servers import awaits_first_copy
 from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
+from shardwright.server.temporary_settings import COPY_AT_ONCE, NO_ELECTIONS, NODE_TIMEOUT, TemporarySetting
 
 SEEDS = 3
 
@@ -143,12 +144,12 @@ def last_copy(node: NodeState, state: ClusterState) -> Iterator[Hazard]:
         )
 
 
-def forming_settings(topology: Topology) -> dict[str, str]:
+def forming_settings(topology: Topology) -> dict[TemporarySetting, str]:
     """Temporary settings of servers while they form a cluster."""
     return {
-        "cluster-node-timeout": str(node_timeout(len(topology.nodes))),
-        "cluster-replica-no-failover": "yes",
-        "repl-diskless-sync-delay": "0",
+        NODE_TIMEOUT: str(node_timeout(len(topology.nodes))),
+        NO_ELECTIONS: NO_ELECTIONS.value,
+        COPY_AT_ONCE: COPY_AT_ONCE.value,
     }
 
 
@@ -156,9 +157,9 @@ def _temporary(topology: Topology, state: ClusterState) -> Iterator[Configure]:
     wanted = forming_settings(topology)
     for node in topology.nodes:
         settings = state.nodes[node].view.settings
-        for name, value in wanted.items():
-            if settings.get(name) != value:
-                yield Configure(node, name, value, temporary=True)
+        for row, value in wanted.items():
+            if settings.get(row.name) != value:
+                yield row.step(node, value)
 
 
 def _epochs(topology: Topology, state: ClusterState) -> Iterator[SetEpoch]:

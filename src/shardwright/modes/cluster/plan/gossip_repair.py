@@ -21,6 +21,7 @@ from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import MigrateSlots
 from shardwright.modes.cluster.observation import PeerView
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.server.temporary_settings import NODE_TIMEOUT
 
 FEW = 8
 """If a node lacks at most this many peers, it is introduced to each of them. If it lacks more, gossip is faster."""
@@ -183,7 +184,7 @@ def _shorter_timeouts(stall: Stall) -> Iterator[Configure]:
     that has already passed. This is safe only if elections are off and peers answer faster than that.
     """
     value = str(round(1000 * max(HASTY, stall.waited - 0.1)))
-    return (Configure(seat, TIMEOUT_SETTING, value, temporary=True) for seat in sorted(stall.not_ok))
+    return (NODE_TIMEOUT.step(seat, value) for seat in sorted(stall.not_ok))
 
 
 def _repair(waiting: Phase, name: str, steps: Sequence[Step]) -> Phase | None:

@@ -18,26 +18,12 @@ from shardwright.modes.cluster.observation import NodeView
 from shardwright.modes.cluster.plan.forget import may_return
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.survivors import lost_owners
-from shardwright.server.commands import RESTORING_SETTING
-
-MARKER, _MARK = RESTORING_SETTING
-WHILE_RESTORING = {
-    "cluster-require-full-coverage": "no",
-    "min-replicas-to-write": "0",
-    "appendonly": "no",
-    "save": "",
-    MARKER: _MARK,
-}
-"""The settings of a new primary while it gets the keys of a lost shard from a backup.
-
-The last one keeps it from talking to peers during a script. Its odd value also marks the keys as incomplete: both are
-only in memory, so they end together.
-"""
+from shardwright.server.temporary_settings import RESTORING_SHARD, WHILE_RESTORING
 
 
 def is_restoring(view: NodeView) -> bool:
     """Whether the restore of a lost shard has begun on this server, and has not ended."""
-    return view.settings.get(MARKER) == WHILE_RESTORING[MARKER]
+    return view.settings.get(RESTORING_SHARD.name) == RESTORING_SHARD.value
 
 
 def abandoned_restores(state: ClusterState) -> Iterator[Configure]:
@@ -45,7 +31,7 @@ def abandoned_restores(state: ClusterState) -> Iterator[Configure]:
     usual = next((node.view.settings for node in state.nodes.values() if node.slots), dict[str, str]())
     for seat, node in state.nodes.items():
         if is_restoring(node.view) and not node.slots:
-            yield from (Configure(seat, name, usual[name]) for name in WHILE_RESTORING if name in usual)
+            yield from (Configure(seat, row.name, usual[row.name]) for row in WHILE_RESTORING if row.name in usual)
 
 
 def detach_empty_replicas_phase(state: ClusterState) -> Phase | None:

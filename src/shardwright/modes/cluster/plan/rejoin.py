@@ -8,15 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from shardwright.model.plan import Configure, Meet, Phase, Replicate, Until
+from shardwright.model.plan import Meet, Phase, Replicate, Until
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.form import copy_seconds
 from shardwright.modes.cluster.plan.lost_shards import is_restoring
 from shardwright.modes.cluster.shard_copies import primary_of
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
-from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
+from shardwright.modes.replication.held_servers import is_held
 from shardwright.modes.replication.older_replicas import refuse_older_replicas
+from shardwright.server.temporary_settings import COPY_AT_ONCE
 
 
 def rejoin_phases(topology: Topology, state: ClusterState) -> tuple[Phase, ...]:
@@ -44,7 +45,7 @@ def release_phase(topology: Topology, state: ClusterState) -> Phase | None:
     """Release the held replicas that have their copy."""
     links = state.links
     linked = (node.seat for node, primary in _held_members(topology, state) if links.get(node.seat) == primary.seat)
-    steps = tuple(Configure(seat, COPY_DELAY, "0", temporary=True) for seat in linked)
+    steps = tuple(COPY_AT_ONCE.step(seat) for seat in linked)
     return Phase("release new replicas", steps, Until.CONFIGURED, 30.0) if steps else None
 
 

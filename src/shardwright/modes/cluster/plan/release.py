@@ -14,6 +14,7 @@ from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.held_servers import COPY_DELAY, is_held
+from shardwright.server.temporary_settings import COPY_AT_ONCE
 
 
 def release_phases(
@@ -30,5 +31,5 @@ def release_phases(
 
 
 def _release(name: str, seats: Iterable[Seat]) -> Phase | None:
-    steps = tuple(Configure(seat, COPY_DELAY, "0", temporary=True) for seat in seats)
+    steps = tuple(COPY_AT_ONCE.step(seat) for seat in seats)
     return Phase(name, steps, Until.CONFIGURED, 30.0) if steps else None

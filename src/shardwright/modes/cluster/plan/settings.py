@@ -20,6 +20,7 @@ from shardwright.modes.cluster.plan.form import forming_settings
 from shardwright.modes.cluster.plan.slot_owners import Assignment
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.settings.leftovers import lost_defaults
 from shardwright.modes.settings.setting_trials import setting_phases, setting_steps, untried_settings
 
 
@@ -55,9 +56,11 @@ def _wanted(topology: Topology, state: ClusterState, node: NodeState) -> dict[st
     set together, so if the server has only some of these values, they are its own.
     """
     wanted = {**dict(topology.settings), **dict(topology.live)}
+    defaults = lost_defaults(topology, node.view.settings)
     if node.seat not in topology.left_out:
-        return {**wanted, **state.own_settings.get(node.seat, {})}
-    now, forming = node.view.settings, forming_settings(topology)
+        return {**wanted, **defaults, **state.own_settings.get(node.seat, {})}
+    now = node.view.settings
+    forming = {row.name: value for row, value in forming_settings(topology).items()}
     lent = forming if all(now.get(n) == value for n, value in forming.items()) else {}
     lent |= {name: now[name] for name in (allow_replica_migration.SETTING,) if name in now}
-    return {n: v for n, v in wanted.items() if n in lent and now.get(n) == lent[n]}
+    return defaults | {n: v for n, v in wanted.items() if n in lent and now.get(n) == lent[n]}

@@ -12,9 +12,9 @@ from shardwright.modes.replication.control.stopped_servers import with_last_word
 from shardwright.modes.replication.control.takeover import take_over
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.ports import Supervisor, Transport
-from shardwright.server.commands import config_set
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.replies import printable
+from shardwright.server.temporary_settings import NO_LAST_SAVE
 
 FEW_KEYS, FEW_BYTES = 500, 16 * 2**20
 """Less than this is saved within milliseconds."""
@@ -35,11 +35,11 @@ def restart(
             raise ApplyError("takeover-failed", text, hint=hint)
     ours = [step.node for step in steps if not step.takes_over]
     replicas = [seat for seat in ours if seat in servers and _saves_in_vain(servers[seat])]
-    _set_last_save(replicas, "nosave", context.transport)
+    _set_last_save(replicas, NO_LAST_SAVE.value, context.transport)
     failed = supervisor.restart(ours) if ours else {}
     if not failed:
         return
-    _set_last_save([seat for seat in replicas if seat in failed], "default", context.transport)
+    _set_last_save([seat for seat in replicas if seat in failed], NO_LAST_SAVE.default, context.transport)
     lines = "\n".join(f"- {seat}: {reason}" for seat, reason in failed.items())
     raise ApplyError(
         "restart-failed",
@@ -52,14 +52,14 @@ def _saves_in_vain(server: ObservedServer) -> bool:
     """Whether a replica would spend time on a last snapshot, although it loads its append-only file and copies again."""
     is_large = server.load.keys >= FEW_KEYS or server.load.dataset >= FEW_BYTES
     follows = server.load.replicas is None and server.primary_link_up
-    saves = bool(server.settings.get("save")) and server.settings.get(ON_EXIT) == "default"
+    saves = bool(server.settings.get("save")) and server.settings.get(ON_EXIT) == NO_LAST_SAVE.default
     return is_large and follows and saves and server.aof_enabled and not server.write_errors
 
 
 def _set_last_save(seats: Sequence[Seat], value: str, transport: Transport) -> None:
     """The setting ends with the process. A server that refuses it only takes longer."""
     if seats:
-        transport.ask(dict.fromkeys(seats, (config_set(ON_EXIT, value),)), timeout=TIMEOUT)
+        transport.ask(dict.fromkeys(seats, (NO_LAST_SAVE.command(value),)), timeout=TIMEOUT)
 
 
 def restart_error(

@@ -13,9 +13,9 @@ from shardwright.model.wire import Command, Reply, Silence
 from shardwright.modes.replication.control.save_files import WaitContext
 from shardwright.modes.replication.control.server_work import ServerWork
 from shardwright.ports import Supervisor
-from shardwright.server.commands import config_set
 from shardwright.server.last_save import ON_EXIT
 from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
+from shardwright.server.temporary_settings import LAST_SAVE
 from shardwright.server.work import save_work
 from shardwright.waiting import Wait
 
@@ -42,7 +42,7 @@ def take_over(seat: Seat, context: WaitContext, supervisor: Supervisor) -> str:
         return f"it was left running: {error}"
     why = supervisor.take_over(seat, files)
     if why and files.saves_once:
-        context.transport.ask({seat: (config_set(ON_EXIT, "default"),)}, timeout=TIMEOUT)
+        context.transport.ask({seat: (LAST_SAVE.command("default"),)}, timeout=TIMEOUT)
     return why
 
 
@@ -69,7 +69,7 @@ def _server_files(seat: Seat, info: Mapping[str, str], context: WaitContext) -> 
     has_aof, in_cluster = settings["appendonly"] == "yes", settings["cluster-enabled"] == "yes"
     saves_once = not has_aof and not settings["save"] and "master_host" not in info
     if saves_once:
-        text_of(_ask(seat, config_set(ON_EXIT, "save"), context))
+        text_of(_ask(seat, LAST_SAVE.command(), context))
     return OldFiles(
         config=info.get("config_file", ""),
         directory=settings["dir"],

@@ -26,12 +26,14 @@ from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
 from shardwright.server.sized_defaults import SIZED_DEFAULTS
+from shardwright.server.temporary_settings import undone_by_any_run
 
 ALWAYS = (
     *("maxmemory", "maxmemory-policy", "maxclients", "repl-diskless-sync-delay", "save", ON_EXIT),
     *("cluster-enabled", "dir", ANNOUNCED_IP, ANNOUNCED_PORT),
     *SIZED_DEFAULTS,
     ZONE,
+    *(row.name for row in undone_by_any_run(sharded=False)),
 )
 """Settings to read even if `cluster.yml` does not have them. They are needed to judge other changes, and to check
 the data directory and the announced address."""

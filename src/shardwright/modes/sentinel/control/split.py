@@ -15,8 +15,8 @@ from shardwright.modes.sentinel.control.epochs import LEAD, gain_lead, save_epoc
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
 from shardwright.modes.sentinel.state import Address, State
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.commands import config_set
 from shardwright.server.limits import replicas_to_write
+from shardwright.server.temporary_settings import WRITES_ALONE
 from shardwright.waiting import Wait
 
 MIN_REPLICAS = "min-replicas-to-write"
@@ -88,7 +88,7 @@ def await_service(topology: Topology, context: RunContext, *, may_write_alone: b
     topology = topology.without(state.silences)
     if may_write_alone and not state.servers[primaries[0]].writable and (phase := _alone_phase(state)) is not None:
         with context.frame.running(phase):
-            context.transport.ask({primaries[0]: (config_set(MIN_REPLICAS, "0"),)}, timeout=TIMEOUT)
+            context.transport.ask({primaries[0]: (WRITES_ALONE.command(),)}, timeout=TIMEOUT)
     wait = Wait(context.clock, SERVICE_LIMIT, pause=0.2)
     if lack := wait.still_missing(lambda: _unserved(observe(topology, context.transport))):
         return lack

@@ -32,6 +32,7 @@ from shardwright.server.last_save import ON_EXIT
 from shardwright.server.modules import LIST_MODULES, read_modules
 from shardwright.server.replies import Unreadable, printable
 from shardwright.server.sized_defaults import SIZED_DEFAULTS
+from shardwright.server.temporary_settings import undone_by_any_run
 
 ALWAYS = (
     "maxmemory",
@@ -48,6 +49,7 @@ ALWAYS = (
     ON_EXIT,
     *SIZED_DEFAULTS,
     ZONE,
+    *(row.name for row in undone_by_any_run(sharded=True)),
 )
 """Settings that are read even if `cluster.yml` does not name them.
 

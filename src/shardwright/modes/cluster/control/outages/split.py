@@ -22,9 +22,9 @@ from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.recovery import RAISE_EPOCHS, SERVICE_LIMIT
 from shardwright.modes.run_context import RunContext
-from shardwright.server.commands import config_set
 from shardwright.server.limits import replicas_to_write
 from shardwright.server.replies import number, parse_fields, text_of
+from shardwright.server.temporary_settings import FAST_GOSSIP
 from shardwright.waiting import Wait
 
 LEAD, LEAD_PER_SHARD = 100, 10
@@ -33,7 +33,6 @@ LIMIT = 15.0
 """Seconds for that. Clients are not served meanwhile, so a smaller lead is accepted after this time."""
 NEWS_LIMIT = 10.0
 """Seconds in which a node hears of another one's epoch."""
-_PING_INTERVAL = "cluster-ping-interval"
 
 
 def preview_epochs(topology: Topology, context: RunContext, heirs: Collection[Seat]) -> Phase:
@@ -121,11 +120,11 @@ def _current_epoch(seat: Seat, context: RunContext) -> int:
 @contextmanager
 def _pinging_often(seats: Sequence[Seat], context: RunContext) -> Iterator[None]:
     """Valkey 8.0 tells its epoch only in pings. Engines without this setting refuse it, and don't need it."""
-    context.transport.ask(dict.fromkeys(seats, (config_set(_PING_INTERVAL, "1"),)), timeout=TIMEOUT)
+    context.transport.ask(dict.fromkeys(seats, (FAST_GOSSIP.command(),)), timeout=TIMEOUT)
     try:
         yield
     finally:
-        context.transport.ask(dict.fromkeys(seats, (config_set(_PING_INTERVAL, "0"),)), timeout=TIMEOUT)
+        context.transport.ask(dict.fromkeys(seats, (FAST_GOSSIP.command(FAST_GOSSIP.default),)), timeout=TIMEOUT)
 
 
 def await_service(topology: Topology, context: RunContext) -> str:

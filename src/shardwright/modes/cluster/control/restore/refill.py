@@ -29,7 +29,6 @@ from shardwright.modes.cluster.control.phases.carry_out import PhaseRunner
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.plan.functions import functions_phase
 from shardwright.modes.cluster.plan.lost_shards import (
-    WHILE_RESTORING,
     detach_empty_replicas_phase,
     give_up_lost_shards_phase,
     is_restoring,
@@ -43,6 +42,7 @@ from shardwright.modes.cluster.survivors import after_promotions, leftover_ids, 
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.setting_trials import BYTES_A_SECOND
+from shardwright.server.temporary_settings import WHILE_RESTORING
 
 _WRITE = "restore"
 _FORGET_ONLY = Phase("forget the lost owners", ())
@@ -76,7 +76,7 @@ def plan_refill(topology: Topology, context: RunContext, saved_in: Callable[[Slo
         ShardwrightError: ``no-shard-left``, ``no-server-for-shard``, or see `refuse_unsafe_state`.
     """
     wanted = dict((*topology.live, *topology.settings))
-    topology = replace(topology, settings=tuple((WHILE_RESTORING | wanted).items()))
+    topology = replace(topology, settings=tuple((dict(row.pair for row in WHILE_RESTORING) | wanted).items()))
     topology, state = refit(topology, await_views(topology, context), context.transport)
     refuse_unsafe_state(topology, state)
     recovery, state = _recovery(state)
@@ -92,10 +92,10 @@ def plan_refill(topology: Topology, context: RunContext, saved_in: Callable[[Slo
         *recovery,
         Phase("prepare", _highest_epochs(seats, state), Until.PREPARED, 20.0),
         Phase("introduce", tuple(Meet(seat, owner) for seat in seats for owner in owners), Until.INTRODUCED, 60.0),
-        Phase("prepare the restore", _configure(seats, WHILE_RESTORING, temporary=True), Until.WRITABLE, 60.0),
+        Phase("prepare the restore", _temporary(seats), Until.WRITABLE, 60.0),
         functions_phase(state, slots),
     )
-    after = Phase("end the restore", _configure(seats, usual, temporary=False), Until.CONFIGURED, 60.0), slots
+    after = Phase("end the restore", _restored(seats, usual), Until.CONFIGURED, 60.0), slots
     hazards = tuple(_other_keys(seats, rest, context))
     refuse_failing_disks(topology, state, Plan(after, (), ""))
     write = Phase(_WRITE, tuple(RestoreSlots(shard.primary, shard.slots) for shard in shards), Until.LOADED)
@@ -172,8 +172,12 @@ def _highest_epochs(seats: Sequence[Seat], state: ClusterState) -> tuple[SetEpoc
     return tuple(SetEpoch(seat, epoch) for epoch, seat in enumerate(new, start=highest + 1))
 
 
-def _configure(seats: Sequence[Seat], values: Mapping[str, str], *, temporary: bool) -> tuple[Configure, ...]:
-    return tuple(Configure(seat, name, values[name], temporary) for seat in seats for name in WHILE_RESTORING)
+def _temporary(seats: Sequence[Seat]) -> tuple[Configure, ...]:
+    return tuple(row.step(seat) for seat in seats for row in WHILE_RESTORING)
+
+
+def _restored(seats: Sequence[Seat], usual: Mapping[str, str]) -> tuple[Configure, ...]:
+    return tuple(Configure(seat, row.name, usual[row.name]) for seat in seats for row in WHILE_RESTORING)
 
 
 def _held(state: ClusterState) -> dict[int, Seat]:

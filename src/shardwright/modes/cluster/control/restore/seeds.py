@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.model.backup import ShardSnapshot
-from shardwright.model.plan import AddSlots, Configure, Meet, Phase, Reset, SetEpoch, Until
+from shardwright.model.plan import AddSlots, Meet, Phase, Reset, SetEpoch, Until
 from shardwright.model.seat import Seat
 from shardwright.model.shard_state import ShardState
 from shardwright.model.slots import ALL_SLOTS
@@ -23,6 +23,7 @@ from shardwright.modes.cluster.plan.refusals import refuse_unsafe_state
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Shard, Topology
 from shardwright.modes.run_context import RunContext
+from shardwright.server.temporary_settings import WRITES_ALONE
 
 MIN_REPLICAS = "min-replicas-to-write"
 
@@ -66,7 +67,7 @@ def silent(topology: Topology, context: RunContext) -> list[Seat]:
 
 def reset(topology: Topology, views: Sequence[NodeView], context: RunContext) -> None:
     """Delete the keys of these servers, and make them forget their cluster. The next `converge` restores settings."""
-    writable = (Configure(v.seat, MIN_REPLICAS, "0", True) for v in views if v.settings.get(MIN_REPLICAS, "0") != "0")
+    writable = (WRITES_ALONE.step(v.seat) for v in views if v.settings.get(MIN_REPLICAS, "0") != "0")
     resets = (Reset(v.seat, v.keys if v.myself.role is Role.PRIMARY else 0) for v in views)
     phases = (
         Phase("allow writes", tuple(writable), Until.CONFIGURED, 20.0),

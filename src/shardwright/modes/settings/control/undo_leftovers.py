@@ -1,0 +1,47 @@
+"""Undoes `leftovers` for the verbs that have no planner for settings. It applies nothing else of `cluster.yml`."""
+
+from __future__ import annotations
+
+from shardwright.model.plan import Configure, Phase
+from shardwright.model.seat import Seat
+from shardwright.model.servers import Servers
+from shardwright.model.wire import Command, Silence
+from shardwright.modes.replication.held_servers import COPY_DELAY
+from shardwright.modes.run_context import RunContext
+from shardwright.modes.settings.leftovers import leftovers
+from shardwright.ports import Transport
+from shardwright.server.replies import number, parse_fields, parse_settings, text_of
+from shardwright.server.temporary_settings import WRITES_WAIT, configure_commands, undone_by_any_run
+
+TIMEOUT = 5.0
+"""Time limit in seconds for one answer."""
+
+
+def undo_steps(servers: Servers, transport: Transport, *, sharded: bool) -> list[Configure]:
+    """The steps that undo the leftovers of the servers that answer. Changes nothing."""
+    rows = undone_by_any_run(sharded=sharded)
+    names = {COPY_DELAY, *(row.name for row in rows), *(row.beside[0] for row in rows if row.beside)}
+    questions = (("CONFIG", "GET", *sorted(names)), ("INFO", "replication"))
+    steps = []
+    for seat, answer in transport.ask(dict.fromkeys(servers.nodes, questions), timeout=TIMEOUT).items():
+        if isinstance(answer, Silence) or not isinstance(answer[1], bytes):
+            continue
+        info = parse_fields(text_of(answer[1]))
+        usual_values = leftovers(servers, parse_settings(answer[0]), sharded=sharded)
+        needed_replicas = int(usual_values.get(WRITES_WAIT, 0))
+        # The usual value would make this primary refuse writes. Only a deploy can ask for that consent.
+        if info.get("role") == "master" and number(info, "connected_slaves") < needed_replicas:
+            del usual_values[WRITES_WAIT]
+        steps += [Configure(seat, row.name, usual) for row, usual in usual_values.items()]
+    return steps
+
+
+def undo_leftovers(servers: Servers, context: RunContext, *, sharded: bool) -> None:
+    """Take the `undo_steps`, as a repair. The proof reports a server that has refused one."""
+    steps = undo_steps(servers, context.transport, sharded=sharded)
+    requests: dict[Seat, list[Command]] = {}
+    for step in steps:
+        requests.setdefault(step.node, []).extend(configure_commands(step))
+    if requests:
+        with context.frame.running(Phase("undo temporary settings", tuple(steps))):
+            context.transport.ask(requests, timeout=TIMEOUT)
