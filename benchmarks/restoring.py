@@ -11,7 +11,6 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import subprocess
 import tempfile
 import time
 from contextlib import suppress
@@ -71,11 +70,10 @@ def main() -> None:
 
 
 def peer_release(pods: Pods, checkout: Path) -> dict[str, Release]:
-    """The release with the chart and the image of another checkout, under the name of its commit."""
+    """The release with the chart and the image of another checkout."""
     release = Release(pods, import_tool(pods.lab, pods.directory, program=checkout / ".venv/bin/shardwright"))
     release.chart = str(checkout / "charts/shardwright")
-    commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], cwd=checkout, text=True, timeout=60)
-    return {f"commit {commit.strip()}": release}
+    return {"peer": release}
 
 
 def back_up(release: Release, keys: int) -> tuple[float, int]:

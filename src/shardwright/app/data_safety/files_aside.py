@@ -23,7 +23,8 @@ from shardwright.platforms.survey_script import DiskVerb
 from shardwright.spec.model import Mode
 
 _HINT = (
-    "copy that directory now, as the guard deletes it 3 days after a deploy reports it: shardwright explain incidents"
+    "copy that directory now, as the guard deletes it 3 days after a deploy reports it, or when the disk fills up: "
+    "shardwright explain incidents"
 )
 
 
