@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import socket
+import ssl
 import struct
+from typing import NamedTuple
 
 ADDRESS = "127.0.0.1"
 CLIENTS = "127.0.0.2"
@@ -18,6 +20,13 @@ def place_of(text):
     return int(port) if address in ("", ADDRESS) else (address, int(port))
 
 
+class TlsPlace(NamedTuple):
+    """A port that speaks TLS. Its certificate is not checked."""
+
+    address: str
+    port: int
+
+
 class Refusal(Exception):
     """An error reply."""
 
@@ -29,9 +38,19 @@ class Connection:
         if isinstance(place, int):
             self.socket = socket.create_connection((ADDRESS, place), timeout, (CLIENTS, 0))
         else:
-            self.socket = socket.create_connection(place, min(timeout, CONNECT_LIMIT))
+            self.socket = socket.create_connection(place, min(timeout or CONNECT_LIMIT, CONNECT_LIMIT))
             self.socket.settimeout(timeout)
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        # Without a time-out, only TCP tells a client that the host is gone.
+        if timeout is None:
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 4000)
+        if isinstance(place, TlsPlace):
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            self.socket = context.wrap_socket(self.socket)
         self.replies = self.socket.makefile("rb")
         try:
             self.call("AUTH", password)

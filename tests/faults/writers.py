@@ -68,9 +68,9 @@ class Writers:
 class Writer:
     """One client. It follows redirections or asks the Sentinels, and never repeats a write that may have been executed."""
 
-    def __init__(self, deployment, history, name, databases):
+    def __init__(self, deployment, history, name, databases, timeout=1.0):
         self.deployment, self.history, self.name, self.databases = deployment, history, name, databases
-        self.random, self.count = random.Random(name), 0
+        self.random, self.count, self.timeout = random.Random(name), 0, timeout
         self.connections, self.owners, self.deletable = {}, {}, []
 
     def close(self):
@@ -137,7 +137,7 @@ class Writer:
 
     def _connection(self, port, database):
         if (port, database) not in self.connections:
-            connection = Connection(port, self.deployment.password, timeout=1.0)
+            connection = Connection(port, self.deployment.password, self.timeout)
             try:
                 connection.call("SELECT", database)
             except BaseException:

@@ -123,11 +123,15 @@ class Project:
         if self.rolls:
             fields["settings"] = {"tcp-backlog": 400 + self.rolls}
         spec += "".join(f"{name}: {json.dumps(value)}\n" for name, value in fields.items())
-        rows = [(host.name, {"zone": host.zone, "shardwright_instances": self.instances(host)}) for host in self.hosts]
-        ssh = "".join(f"Host {host.name}\n  HostName {host.address}\n" for host in self.hosts)
-        ssh += f"Host *\n  User deploy\n  IdentityFile {self.hosts[0].ssh_key}\n"
-        ssh += f"  UserKnownHostsFile {self.lab.known_hosts}\n"
-        inventory = f'cache = ({rows}, {{"ssh_config_file": "ssh_config"}})\n'
-        files = {"deploy.py": script, "cache.yml": spec, "inventory.py": inventory, "ssh_config": ssh}
+        data = [{"shardwright_instances": self.instances(host)} for host in self.hosts]
+        files = {"deploy.py": script, "cache.yml": spec} | inventory_files(self.lab, self.hosts, data)
         for name, text in files.items():
             (self.directory / name).write_text(text)
+
+
+def inventory_files(lab, hosts, data):
+    """The inventory of the group `cache`, and its ssh configuration. `data` has the variables of each host."""
+    rows = [(host.name, {"zone": host.zone, **own}) for host, own in zip(hosts, data, strict=True)]
+    ssh = "".join(f"Host {host.name}\n  HostName {host.address}\n" for host in hosts)
+    ssh += f"Host *\n  User deploy\n  IdentityFile {hosts[0].ssh_key}\n  UserKnownHostsFile {lab.known_hosts}\n"
+    return {"inventory.py": f'cache = ({rows}, {{"ssh_config_file": "ssh_config"}})\n', "ssh_config": ssh}

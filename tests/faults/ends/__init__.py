@@ -1,0 +1,1 @@
+"""Ends real runs at one of their effects, and judges what they leave."""
