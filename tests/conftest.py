@@ -16,6 +16,29 @@ from xdist.scheduler.protocol import Scheduling
 
 from shardwright.model.masking import forget_secrets
 
+# pytest shows the values of a failed `assert` only in test files, and in these modules.
+pytest.register_assert_rewrite(
+    "tests.engine.data_safety.data_files",
+    "tests.engine.security.rotation",
+    "tests.engine.sentinel.forming",
+    "tests.integration.data_safety.copies",
+    "tests.integration.data_safety.lab_project",
+    "tests.integration.data_safety.outages",
+    "tests.integration.kubernetes.pod_data",
+    "tests.integration.restore.rebuilds",
+    "tests.kit.backups.lab_rebuilds",
+    "tests.kit.backups.lost_shards",
+    "tests.kit.hosts.lab_sentinels",
+    "tests.kit.hosts.own_project",
+    "tests.kit.loopback.host_changes",
+    "tests.kit.loopback.users",
+    "tests.kit.monitoring.alerts",
+    "tests.kit.projects.local_sentinels",
+    "tests.simulation.reboots",
+    "tests.simulation.written_keys",
+    "tests.unit.hosts.host_look",
+)
+
 
 @pytest.fixture(scope="session", autouse=True)
 def outside_ci():

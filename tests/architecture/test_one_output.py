@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from functools import cache
 
 import pytest
-from tests.architecture.test_shape import ROOT, SOURCES, tree
+from tests.architecture.sources import ROOT, SOURCES, tree
 
 PLUGINS = sorted((ROOT / "ansible_collections").rglob("plugins/*/*.py"))
 PRINTERS = re.compile(

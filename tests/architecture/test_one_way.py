@@ -6,7 +6,7 @@ import ast
 import re
 from collections.abc import Iterator
 
-from tests.architecture.test_shape import SOURCES, SRC, tree
+from tests.architecture.sources import SOURCES, SRC, tree
 
 PREVIEWS = {
     "app/run.py": "chooses the stages",

@@ -10,16 +10,12 @@ import re
 import sys
 import tomllib
 from collections.abc import Iterator
-from functools import cache
 from graphlib import TopologicalSorter
 from importlib.metadata import packages_distributions
-from pathlib import Path
 
 import grimp
+from tests.architecture.sources import ROOT, SOURCES, tree
 
-ROOT = Path(__file__).resolve().parents[2]
-SRC = ROOT / "src"
-SOURCES = sorted(str(p.relative_to(SRC)) for p in SRC.rglob("*.py"))
 SCRIPTS = sorted((ROOT / "deploy").rglob("*.py"))
 
 # Who may import a tool: files, or directories with a slash at the end. Lazy imports count as well.
@@ -66,11 +62,6 @@ SLEEPERS = {
     "shardwright/adapters/known_hosts.py",
     "shardwright/frontends/ansible/play_lock.py",
 }
-
-
-@cache
-def tree(source: str) -> ast.Module:
-    return ast.parse((SRC / source).read_text(encoding="utf-8"), source)
 
 
 def imports(source: str) -> Iterator[str]:

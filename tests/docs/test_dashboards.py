@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from scripts.dashboards.overview import overview
 from scripts.dashboards.server import server
-from tests.docs.test_alerts import (
+from tests.kit.monitoring.alerts import (
     DOWN,
     FAULTS,
     PRIMARY,

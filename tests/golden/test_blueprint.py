@@ -12,7 +12,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.golden.test_guard import header_of
+from tests.golden.guard_header import header_of
 from tests.kit.projects.specs import SPECS, blueprint_of
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, PackageSource

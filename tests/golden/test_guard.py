@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from tests.golden.guard_header import header_of
 from tests.kit.pods.pod_specs import SPEC, pods
 from tests.kit.projects.specs import BUNDLE
 
@@ -58,11 +59,6 @@ def guard_in_pods(mode: str, script: str = "guard.sh") -> str:
     text = SPEC.replace("kubernetes:\n", f"mode: {mode}\nkubernetes:\n  namespace: default\n")
     objects = (yaml.safe_load(manifest.text) for manifest in pods(text))
     return next(one["data"][script] for one in objects if one["kind"] == "ConfigMap")
-
-
-def header_of(guard: str) -> str:
-    """The generated lines. The rest are the plain files of `templates/sh`."""
-    return guard[guard.index("\ncluster=") + 1 : guard.index("\n# --- ")]
 
 
 def test_the_guard_with_sentinels_is_as_it_was() -> None:

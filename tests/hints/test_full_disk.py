@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import redis
+from tests.hints.small_disks import MIB, fill_up, small_disk
 from tests.kit.hints.typed_lines import prints, succeeds
 from tests.kit.loopback.clusters import HastyClock
 from tests.kit.loopback.sentinels import machine_in
@@ -22,27 +21,6 @@ from tests.kit.waiting import wait_for
 from shardwright.errors import ApplyError
 
 pytestmark = pytest.mark.engine
-MIB = 1 << 20
-
-
-@contextmanager
-def small_disk(directory: Path, size: int) -> Iterator[None]:
-    directory.mkdir(mode=0o700, parents=True)
-    options = f"size={size},mode=0700"
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", directory], check=False).returncode:
-        pytest.skip("it needs the right to mount a small file system")
-    try:
-        yield
-    finally:
-        subprocess.run(["umount", "--lazy", directory], check=True)
-
-
-def fill_up(directory: Path) -> Path:
-    """A file that takes all the room."""
-    with suppress(OSError), (directory / "filler").open("wb", buffering=0) as file:
-        while True:
-            file.write(bytes(MIB))
-    return directory / "filler"
 
 
 @pytest.mark.long

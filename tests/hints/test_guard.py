@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.data_safety.test_lost_data_local import at, await_disks, data_of, kill_all
+from tests.kit.failures.bad_disks import at, await_disks, data_of, kill_all
 from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import Local, claimed

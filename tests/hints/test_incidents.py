@@ -17,7 +17,7 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.hints.test_full_disk import MIB, fill_up, small_disk
+from tests.hints.small_disks import MIB, fill_up, small_disk
 from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
 from tests.kit.hints.typed_lines import prints, succeeds

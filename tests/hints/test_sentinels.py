@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.sentinel.test_sentinels_local import Deployment
 from tests.kit.hints.advice import advised
 from tests.kit.hints.typed_lines import prints, succeeds
 from tests.kit.loopback.servers import Servers
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY
+from tests.kit.projects.local_sentinels import Deployment
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]

@@ -10,10 +10,11 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 from tests.kit.examples import examples
 from tests.kit.simulation.stepwise import Stepwise
+from tests.properties.plan_steps import steps_of
 
 from shardwright.errors import PlanError
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import AddSlots, Plan, Step
+from shardwright.model.plan import AddSlots, Plan
 from shardwright.model.report import Severity
 from shardwright.model.seat import Seat
 from shardwright.model.slot_steps import FinishSlot, MigrateSlots
@@ -108,11 +109,6 @@ def planned(topology: Topology, world: Stepwise) -> Plan:
     assume(made is not None and not made.hazards)
     assert made is not None
     return made
-
-
-def steps_of(made: Plan) -> list[tuple[str, frozenset[Step]]]:
-    """The phases that do something; steps of one have no order. Those without steps only wait."""
-    return [(phase.name, frozenset(phase.steps)) for phase in made.phases if phase.steps]
 
 
 @given(starts())

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from tests.kit.examples import examples
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.simulation.stepwise import Stepwise
-from tests.properties.test_planning import steps_of
+from tests.properties.plan_steps import steps_of
 
 from shardwright.model.plan import Failover, Plan, Restart, Until
 from shardwright.model.seat import Seat

@@ -7,7 +7,7 @@ from itertools import product
 import pytest
 from hypothesis import given
 from tests.kit.examples import examples
-from tests.properties.test_placement import host, spec, specs
+from tests.kit.simulation.host_specs import host, spec, specs
 
 from shardwright.app.environment import topology_of
 

@@ -12,7 +12,7 @@ from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.simulation.simulations import CALM, judge
 from tests.kit.simulation.strategies import Network
 from tests.kit.traffic.accounting import FakeClient
-from tests.simulation.test_running_cluster import THREE, quick, running
+from tests.simulation.running_cluster import THREE, quick, running
 
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.drill import DrillKind, DrillTarget

@@ -13,8 +13,8 @@ from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.simulation.simulations import deploy, judge
-from tests.kit.simulation.strategies import topology
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.running_cluster import quick, running
+from tests.simulation.written_keys import THREE, lost, write
 
 from shardwright.errors import PlanError
 from shardwright.model.plan import ForceFullResync
@@ -23,8 +23,6 @@ from shardwright.model.wire import Answer, Command
 from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.run_context import RunContext
 
-THREE = topology(3, 1)
-THREE = replace(THREE, product="redis", live=(*THREE.live, ("cluster-allow-replica-migration", "no")))
 MOMENTS = [n / 2000 for n in range(2, 9)]
 """Seconds between the failover and the handing over: messages take up to 2 ms."""
 
@@ -116,12 +114,6 @@ def ends(cluster: FakeCluster) -> tuple[FakeServer, FakeServer]:
     return (other, one) if one.myself.replica else (one, other)
 
 
-def lost(cluster: FakeCluster, keys: Mapping[str, str]) -> list[str]:
-    held = {key: value for server in cluster.servers if server.owned for key, value in server.store.values().items()}
-    gone = [key for key, value in keys.items() if held.get(key.encode()) != value.encode()]
-    return [f"{len(gone)} keys are lost"] if gone else []
-
-
 def run(after: float, *, drained: bool) -> list[str]:
     """What is wrong once a move was met by a failover that many seconds before."""
     cluster = running(THREE)
@@ -146,10 +138,3 @@ def run(after: float, *, drained: bool) -> list[str]:
     cluster.clock.sleep(5)
     assert transport.meddled
     return lost(cluster, keys) + judge(outcome.topology, cluster)
-
-
-def write(cluster: FakeCluster, keys: Mapping[str, str]) -> None:
-    transport = cluster.transport()
-    for key, value in keys.items():
-        answers = transport.ask({s.seat: [("SET", key, value)] for s in cluster.servers if s.owned}, timeout=1)
-        assert [b"OK"] in answers.values()

@@ -15,8 +15,8 @@ from tests.kit.loopback.promotions import promote_newest
 from tests.kit.simulation.simulations import deploy, judge
 from tests.kit.simulation.strategies import topology
 from tests.kit.traffic.accounting import TransportClient
-from tests.simulation.test_failover_during_move import THREE, lost, write
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.running_cluster import quick, running
+from tests.simulation.written_keys import THREE, lost, write
 
 from shardwright.errors import PlanError, ServersSilent
 from shardwright.model.seat import Seat

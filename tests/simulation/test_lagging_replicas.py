@@ -9,7 +9,7 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.simulation.simulations import judge
 from tests.kit.traffic.accounting import TransportClient
-from tests.simulation.test_running_cluster import THREE, quick, running
+from tests.simulation.running_cluster import THREE, quick, running
 
 from shardwright.errors import ApplyError
 from shardwright.model.progress import Moment, ProgressEvent

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 from tests.kit.simulation.strategies import topology
-from tests.simulation.test_failover_during_move import lost, write
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.running_cluster import quick, running
+from tests.simulation.written_keys import lost, write
 
 from shardwright.modes.cluster.control.converge import await_views
 from shardwright.modes.cluster.control.run import form_and_verify

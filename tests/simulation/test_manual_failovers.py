@@ -13,7 +13,7 @@ from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.wire import Message, Peer
 from tests.kit.simulation.simulations import judge
 from tests.kit.simulation.strategies import topology
-from tests.simulation.test_running_cluster import quick, running, writing
+from tests.simulation.running_cluster import quick, running, writing
 
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence

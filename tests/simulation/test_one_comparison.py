@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 from tests.kit.failures.transports import Wrapping
 from tests.kit.simulation.strategies import topology
-from tests.simulation.test_failover_during_move import write
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.running_cluster import quick, running
+from tests.simulation.written_keys import write
 
 from shardwright.model.wire import ReplyError
 from shardwright.modes.cluster.control.run import form_and_verify

@@ -13,8 +13,9 @@ from tests.kit.failures.transports import Wrapping
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulation.simulations import deploy, judge, planned
 from tests.kit.simulation.strategies import topology
-from tests.simulation.test_failover_during_move import lost, write
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.host_fates import HOLD, KEYS, meet_fate
+from tests.simulation.running_cluster import quick, running
+from tests.simulation.written_keys import lost, write
 
 from shardwright.errors import PlanError
 from shardwright.model.plan import Promote
@@ -22,24 +23,9 @@ from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.outages.promotion import promote
 from shardwright.modes.run_context import RunContext
 
-KEYS = {f"k{n}": "v" for n in range(60)}
 FATES = ("runs", "restarts", "loses its files", "is reinstalled")
-HOLD = {"repl-diskless-sync-delay": "2147483647"}
 SHARDS = [fates for replicas in (1, 2) for fates in combinations_with_replacement(FATES, replicas)]
 each_majority = pytest.mark.parametrize("majority", [True, False], ids=["with a majority", "without"])
-
-
-def meet_fate(cluster, server, fate):
-    if fate == "is reinstalled":
-        cluster.wipe(server)
-        server.settings |= HOLD
-    elif fate == "loses its files":
-        cluster.kill(server)
-        server.dataset = {}
-        cluster.start(server)
-        server.settings |= HOLD | {"cluster-replica-no-failover": "yes"}
-    elif fate == "restarts":
-        cluster.restart(server)
 
 
 def broken(fates, majority):

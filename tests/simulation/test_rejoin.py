@@ -9,23 +9,14 @@ from types import SimpleNamespace
 import pytest
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulation.simulations import deploy, judge
-from tests.kit.simulation.strategies import topology
-from tests.simulation.test_failover_during_move import lost, write
-from tests.simulation.test_reinstalled_primaries import KEYS, meet_fate
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.filled_cluster import filled
+from tests.simulation.host_fates import KEYS, meet_fate
+from tests.simulation.written_keys import lost
 
 from shardwright.app.data_safety.recovery import promote_orphans
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import Mode
-
-
-def filled(shards=3, replicas=1):
-    wanted = quick(topology(shards, replicas))
-    cluster = running(wanted)
-    write(cluster, KEYS)
-    cluster.clock.sleep(2)
-    return wanted, cluster, [[cluster[seat] for seat in shard.members] for shard in wanted.shards]
 
 
 def repair(wanted, cluster, transport=None):

@@ -13,7 +13,7 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.commands import is_effect
 from tests.kit.simulation.simulations import CALM, judge, planned, servers_for
 from tests.kit.simulation.strategies import Network, networks, topology
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.running_cluster import quick, running
 
 from shardwright.errors import ApplyError
 from shardwright.model.plan import Configure, Failover, Meet, Phase, PhaseKind, Step, worded

@@ -12,7 +12,8 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.simulation.simulations import CALM, deploy, judge, planned, servers_for, watch_owners
 from tests.kit.simulation.strategies import Network, networks, topologies, topology
-from tests.kit.traffic.accounting import Account, FakeClient, TransportClient, Writer
+from tests.kit.traffic.accounting import Account, TransportClient, Writer
+from tests.simulation.running_cluster import PERSISTENT, THREE, quick, running, writing
 
 from shardwright.errors import PlanError, ShardwrightError
 from shardwright.model.endpoint import Endpoint
@@ -23,28 +24,7 @@ from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.run_context import RunContext
 
-THREE = topology(3, 1)
-PERSISTENT = {"appendonly": "yes"}
 quickly = examples(15)
-
-
-def running(wanted: Topology = THREE, network: Network = CALM, **options: object) -> FakeCluster:
-    """A proved cluster that is persistent and has a node timeout of 2 s."""
-    fast = {**PERSISTENT, "cluster-node-timeout": "2000"}
-    cluster = servers_for(wanted, network, settings=fast, **options)
-    deploy(quick(wanted), cluster)
-    return cluster
-
-
-def quick(wanted: Topology) -> Topology:
-    live = dict(wanted.live) | {"cluster-node-timeout": "2000"}
-    return Topology(wanted.name, wanted.shards, tuple(live.items()), product=wanted.product)
-
-
-def writing(cluster: FakeCluster, every: float = 0.002) -> Writer:
-    writer = Writer(FakeClient(cluster))
-    cluster.clock.every(every, lambda: writer.write(cluster.clock.now()))
-    return writer
 
 
 def whole_again(cluster: FakeCluster, wanted: Topology, limit: float = 60.0) -> None:

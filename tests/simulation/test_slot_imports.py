@@ -12,8 +12,8 @@ from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulation.simulations import deploy, interrupted, judge
 from tests.kit.simulation.strategies import Fault
-from tests.simulation.test_failover_during_move import THREE, lost, write
-from tests.simulation.test_running_cluster import quick
+from tests.simulation.running_cluster import quick
+from tests.simulation.written_keys import THREE, lost, write
 
 from shardwright.errors import ApplyError, PlanError, ServersSilent
 from shardwright.model.server_modules import ModuleState

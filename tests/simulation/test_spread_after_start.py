@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from tests.simulation.test_failover_during_move import lost
-from tests.simulation.test_rejoin import KEYS, filled
+from tests.simulation.filled_cluster import filled
+from tests.simulation.host_fates import KEYS
+from tests.simulation.written_keys import lost
 
 from shardwright.modes.cluster.mode import ClusterMode
 from shardwright.modes.run_context import RunContext

@@ -8,9 +8,9 @@ import pytest
 from tests.kit.fake_cluster.bus import BAN
 from tests.kit.simulation.simulations import deploy, judge
 from tests.kit.simulation.strategies import topology
-from tests.simulation.test_failover_during_move import lost, write
-from tests.simulation.test_reinstalled_primaries import KEYS, meet_fate
-from tests.simulation.test_running_cluster import running
+from tests.simulation.host_fates import KEYS, meet_fate
+from tests.simulation.running_cluster import running
+from tests.simulation.written_keys import lost, write
 
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.run_context import RunContext

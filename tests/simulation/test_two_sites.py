@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 from tests.kit.fake_cluster.transport import Killed
+from tests.kit.simulation.host_specs import host, spec
 from tests.kit.simulation.simulations import deploy, planned
-from tests.properties.test_placement import host, spec
-from tests.simulation.test_failover_during_move import lost, write
-from tests.simulation.test_reinstalled_primaries import KEYS
-from tests.simulation.test_rolling_reboot import Scene
-from tests.simulation.test_running_cluster import quick, running
+from tests.simulation.host_fates import KEYS
+from tests.simulation.reboots import Scene
+from tests.simulation.running_cluster import quick, running
+from tests.simulation.written_keys import lost, write
 
 from shardwright.app.environment import topology_of
 from shardwright.model.plan import Failover

@@ -16,10 +16,10 @@ from typing import Any, Literal, get_args
 
 import pytest
 from pydantic import BaseModel
-from tests.integration.kubernetes import test_way_back as of_pods
 from tests.kit.fake_cluster.cluster import FakeCluster
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import Killed
+from tests.kit.pods import ways_back as of_pods
 from tests.kit.projects import ways_back
 from tests.kit.projects.edits import STEPS, UNUSABLE
 from tests.kit.projects.ways_back import PASSWORDS, TEN_HOSTS, Fields, document

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.engine.data_safety.test_file_verdicts import SET, appended, call, part, survey
-from tests.engine.data_safety.test_files_aside import KEYS, write_to_disks
+from tests.engine.data_safety.data_files import SET, appended, call, part, survey
+from tests.engine.data_safety.synced_keys import KEYS, write_to_disks
 from tests.kit.engines.releases import releases
 from tests.kit.failures.power import cut_power, disk_at
 from tests.kit.lab.disk import Disk

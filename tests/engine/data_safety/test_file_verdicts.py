@@ -6,7 +6,7 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -14,12 +14,10 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+from tests.engine.data_safety.data_files import SET, Fault, appended, call, changed, command, part, survey
 from tests.kit.engines.releases import each_release, releases
+from tests.kit.loopback.host_changes import sh
 from tests.kit.waiting import wait_for
-from tests.unit.hosts.test_change_script import sh
-
-from shardwright.platforms.survey_script import DiskVerb, disk_command
-from shardwright.rendering import render
 
 __all__ = ["sh"]
 
@@ -27,14 +25,8 @@ pytestmark = pytest.mark.engine
 valkey = releases("valkey-9.1")
 
 KEYS = {b"in-base": b"1", b"in-log": b"2"}
-Fault = Callable[[Path], object]
 
 
-def command(*words: bytes) -> bytes:
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
-
-
-SET = command(b"SET", b"late", b"a\r\n*1\r\n\0\0value")
 LARGE = command(b"SET", b"late", b"x" * 2_200_000)
 MULTI, EXEC = command(b"MULTI"), command(b"EXEC")
 
@@ -80,43 +72,8 @@ def written(binary: Path, data: Path, *options: str) -> Path:
     return data
 
 
-def survey(binary: Path, data: Path, settings: str = "appendonly yes") -> list[str]:
-    words = disk_command(DiskVerb.CHECK, str(data), str(binary), settings=settings)
-    return subprocess.check_output(words, text=True).splitlines()
-
-
 def damage(binary: Path, data: Path, settings: str = "appendonly yes") -> str:
     return "".join(line for line in survey(binary, data, settings) if line.startswith("damage "))
-
-
-def call(*words: object, path: str = "") -> str:
-    """Run one function of the guard."""
-    names = ("durable", "loaded_files", "verdict", "disk", "guard/repair")
-    script = "\n".join(['set -u; tell() { echo "$1"; }', *(render(f"sh/{name}.sh", {}) for name in names), '"$@"'])
-    env = {"PATH": path or os.environ["PATH"], "LC_ALL": "C"}
-    done = subprocess.run(["sh", "-c", script, "sh", *map(str, words)], env=env, capture_output=True, text=True)
-    assert not done.stderr
-    return done.stdout
-
-
-def part(data: Path, kind: str) -> Path:
-    return min(data.glob(f"appendonlydir/appendonly.aof*.{kind}*"))
-
-
-def changed(kind: str, change: Callable[[bytes], bytes]) -> Fault:
-    return lambda data: part(data, kind).write_bytes(change(part(data, kind).read_bytes()))
-
-
-def appended(tail: bytes, next_part: bytes | None = None) -> Fault:
-    """With `next_part`, a rewrite has just begun."""
-
-    def fault(data: Path) -> None:
-        changed("incr", lambda content: content + tail)(data)
-        if next_part is not None:
-            changed("manifest", lambda content: content + b"file appendonly.aof.3.incr.aof seq 3 type i\n")(data)
-            (data / "appendonlydir/appendonly.aof.3.incr.aof").write_bytes(next_part)
-
-    return fault
 
 
 TORN = {

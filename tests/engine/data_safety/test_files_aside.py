@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from tests.engine.data_safety.synced_keys import KEYS, write_to_disks
 from tests.kit.engines.releases import releases
 from tests.kit.failures.aside import garble, keys_in, put_back, sets_of
 from tests.kit.loopback.crash_cluster import EVERYSEC, SNAPSHOTS, Cluster, cluster
@@ -20,21 +21,10 @@ from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 
-KEYS = 300
 DAY = 86_400
 LONG = pytest.mark.long
 each_persistence = pytest.mark.parametrize("kept", [EVERYSEC, SNAPSHOTS], ids=["aof", "snapshots"])
 two_engines = releases(long=("valkey-9.1", "redis-7.0"))
-
-
-def write_to_disks(made: Cluster) -> None:
-    """Write to the first shard, and wait until both members have it on disk."""
-    made.write(0, KEYS)
-    for number in (0, 3):
-        wait_for(lambda number=number: not made.client(number).info()["aof_rewrite_in_progress"], "it has its file")
-        if not made.made.spec.persistence.aof:
-            made.client(number).save()
-    made.wait_for_files(0, 3)
 
 
 def log_of(made: Cluster, number: int) -> str:

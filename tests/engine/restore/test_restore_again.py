@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.restore.test_rebuild_one_primary import described
 from tests.kit.backups.commands import LIBRARY, PASSWORD, Site, backed_up, engine, killed
+from tests.kit.backups.one_primary import described
 from tests.kit.hints.advice import advised
 from tests.kit.hints.typed_lines import prints, succeeds
 from tests.kit.loopback.clusters import lab

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.engine.security.test_password_rotation import SETTINGS, deploy
+from tests.engine.security.rotation import SETTINGS, deploy
 from tests.kit.engines.releases import newest_valkey, releases
 from tests.kit.loopback.clusters import lab
 from tests.kit.loopback.sentinels import OPTIONS, PASSWORD, WORDS, Machine, machine_in

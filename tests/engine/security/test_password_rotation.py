@@ -2,60 +2,27 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 import redis
+from tests.engine.security.rotation import SETTINGS, context, deploy, slowly
 from tests.kit.engines.releases import newest_valkey, releases
 from tests.kit.loopback.clusters import Lab, assert_proved, client, codes, fill, found, lab
-from tests.kit.loopback.servers import LocalAddresses, Server
+from tests.kit.loopback.servers import Server
 from tests.kit.projects.environments import logs_in
 from tests.kit.traffic.login_writer import knocking
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
-from shardwright.model.login import Login
-from shardwright.model.progress import Moment, Progress, ProgressEvent
-from shardwright.model.report import Report
+from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.control.run import form_and_verify, verify_only
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
+from shardwright.modes.cluster.control.run import verify_only
 from shardwright.spec.model import Security
 
 pytestmark = pytest.mark.engine
 
 OLD, NEW = 'old pässword\'s "own" \\', "n€w {{word}} #1 ' and more"
-SETTINGS = {"min-replicas-to-write": "1"}
-"""A link that breaks would refuse writes."""
-
-
-def open_transport(login: Login | None) -> RespTransport:
-    return RespTransport(LocalAddresses(), login)
-
-
-def slowly(event: ProgressEvent) -> None:
-    """Gives clients time to come before and after each phase of a rotation."""
-    if "password" in event.phase:
-        time.sleep(0.2)
-
-
-def context(made: Lab, security: Security, progress: Progress = slowly) -> RunContext:
-    made.transport.close()
-    made.transport = open_transport(security.login)
-    rotation = Rotation(security, made.transport, open_transport)
-    return RunContext(made.transport, RealClock(), security=security, progress=progress, rotation=rotation)
-
-
-def deploy(made: Lab, security: Security, progress: Progress = slowly) -> tuple[Report, bool]:
-    """The report of a run, and whether it changed anything."""
-    proof = form_and_verify(made.topology, context(made, security, progress), canary=False)
-    assert proof.outcome is not None
-    made.topology = proof.outcome.topology
-    return proof.report, proof.outcome.changed
 
 
 def held(made: Lab) -> Mapping[int, tuple[int, str, str, str]]:

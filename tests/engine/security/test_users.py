@@ -9,33 +9,23 @@ from pathlib import Path
 
 import pytest
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 from tests.kit.engines.releases import newest_valkey, oldest_redis, releases
 from tests.kit.loopback.clusters import Lab, codes, fail_over, found, lab
-from tests.kit.loopback.servers import LocalAddresses
+from tests.kit.loopback.users import ADMIN, FIRST, NEW, REPL, SHOP, at, context, deploy, everyone, user
 from tests.kit.projects.environments import logs_in
 from tests.kit.traffic.login_writer import knocking
 from tests.kit.waiting import wait_for
 
-from shardwright.adapters.clock import RealClock
-from shardwright.adapters.resp import RespTransport
 from shardwright.engines import Role
-from shardwright.engines.acl_roles import acl_rules
 from shardwright.errors import ApplyError, ObservationError
-from shardwright.model.login import Login
-from shardwright.model.progress import Moment, Progress, ProgressEvent, no_progress
-from shardwright.model.report import Report
+from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.secret import Secret
-from shardwright.modes.cluster.control.run import form_and_verify, verify_only
-from shardwright.modes.run_context import RunContext
-from shardwright.modes.security.control.password_rotation import Rotation
+from shardwright.modes.cluster.control.run import verify_only
 from shardwright.spec.load import loads
-from shardwright.spec.model import Security, UserSpec
+from shardwright.spec.model import Security
 
 pytestmark = pytest.mark.engine
 
-FIRST, ADMIN, REPL, SHOP, NEW = "the first pässword", 'admin\'s "own"', "repl #1 \\", "shop {{word}}", "n€w"
 
 CLUSTER = """
 name: c
@@ -48,45 +38,6 @@ users:
   copier: {{role: replication, password: {{env: REPL}}}}
   shop: {{role: app, password: {{env: SHOP}}}}
 """
-
-
-def user(made: Lab, name: str, role: Role, password: str = "", **extra_findings: Secret) -> UserSpec:
-    rules = acl_rules(role, made.topology.product, ["k:*"] if role is Role.APP else None)
-    return UserSpec(name, role, Secret(password) if password else None, rules=rules, **extra_findings)
-
-
-def everyone(made: Lab) -> tuple[UserSpec, ...]:
-    """Somebody for each task, and `default` off."""
-    return (
-        user(made, "root", Role.OPERATOR, ADMIN),
-        user(made, "copier", Role.REPLICATION, REPL),
-        user(made, "shop", Role.APP, SHOP),
-        user(made, "default", Role.NONE),
-    )
-
-
-def open_transport(login: Login | None) -> RespTransport:
-    return RespTransport(LocalAddresses(), login)
-
-
-def context(made: Lab, security: Security, progress: Progress = no_progress) -> RunContext:
-    made.transport.close()
-    made.transport = open_transport(security.login)
-    rotation = Rotation(security, made.transport, open_transport)
-    return RunContext(made.transport, RealClock(), security=security, progress=progress, rotation=rotation)
-
-
-def deploy(made: Lab, security: Security, progress: Progress = no_progress) -> tuple[Report, tuple[str, ...]]:
-    """The report of a run, and the steps that it did."""
-    proof = form_and_verify(made.topology, context(made, security, progress), canary=True)
-    assert proof.outcome is not None
-    made.topology = proof.outcome.topology
-    return proof.report, proof.steps
-
-
-def at(port: int, name: str | None, password: str | None) -> redis.Redis:
-    retry = Retry(NoBackoff(), 0)
-    return redis.Redis("127.0.0.1", port, username=name, password=password, retry=retry, decode_responses=True)
 
 
 def links(made: Lab) -> set[str]:

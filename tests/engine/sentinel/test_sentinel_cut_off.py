@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.engine.sentinel.test_sentinel_repairs import assert_whole, form
+from tests.engine.sentinel.forming import assert_whole, form
 from tests.kit.engines.releases import releases
 from tests.kit.loopback import sentinels
 from tests.kit.loopback.clusters import client

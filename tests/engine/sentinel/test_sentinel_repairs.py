@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from tests.engine.sentinel.forming import assert_whole, form
 from tests.kit.engines.releases import releases
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.loopback.sentinels import FAILOVER_LIMIT, NEXT, PASSWORD, Machine, machine_in
@@ -35,26 +36,6 @@ def machine(tmp_path: Path, binary: Path) -> Iterator[Machine]:
     with machine_in(tmp_path, binary) as made:
         made.start()
         yield made
-
-
-def form(machine: Machine) -> None:
-    machine.deploy()
-    with machine.at(machine.primary()).client() as primary:
-        primary.set("kept", "yes")
-        assert primary.wait(2, 4000) == 2
-
-
-def assert_whole(machine: Machine) -> None:
-    """Judged by what each server and Sentinel tells redis-py."""
-    primary = machine.primary()
-    for port in machine.ports:
-        role = machine.at(port).role()
-        assert role[0] == "master" if port == primary else role[:4] == ["slave", machine.address, primary, "connected"]
-        assert machine.at(port).get("kept") == "yes"
-        assert machine.at(port).config_get("replica-priority") == {"replica-priority": "100"}
-        said = machine.at(port + 20_000).sentinel_master("cache")
-        assert (said["port"], said["num-slaves"], said["num-other-sentinels"]) == (primary, 2, 2)
-    assert machine.planned() == ""
 
 
 @pytest.mark.long

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 import pytest
 import redis
-from tests.engine.security.test_users import ADMIN, at, deploy, everyone
 from tests.kit.engines.releases import releases
 from tests.kit.failures.transports import Death, Watching
 from tests.kit.imports import importing
@@ -27,6 +26,7 @@ from tests.kit.loopback.slot_moves import (
     slots_by_port,
     wanted,
 )
+from tests.kit.loopback.users import ADMIN, at, deploy, everyone
 from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
 

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from tests.integration.storage.test_nfs import Host
+from tests.kit.hosts.nfs import Host
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import Guest, own_kernel
 from tests.kit.lab.network import network_of

@@ -7,8 +7,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.integration.restore.test_rebuild_lab import ONE_HOST, clients, succeed
-from tests.integration.storage.test_nfs import nfs
+from tests.kit.backups.lab_rebuilds import ONE_HOST, clients, succeed
+from tests.kit.hosts.nfs import nfs
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import NfsServer, own_kernel
 from tests.kit.projects.environments import Environment

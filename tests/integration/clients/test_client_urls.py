@@ -12,9 +12,9 @@ import pytest
 import redis
 from redis.connection import parse_url
 from tests.docs.pages import blocks
-from tests.integration.pyinfra.test_own_script import pyinfra
 from tests.kit.projects.environments import CANARY, NEXT, ROOT
 from tests.kit.projects.local_cluster import STANDALONE, Local, claimed
+from tests.kit.projects.own_script import pyinfra
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 needs_haproxy = pytest.mark.skipif(not shutil.which("haproxy"), reason="no haproxy here")

@@ -16,12 +16,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
-from tests.integration.sentinel.test_sentinels_local import Deployment
 from tests.kit.clients import JOB_QUEUES
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.ports import block
 from tests.kit.projects.certificates import openssl, served_certificate
 from tests.kit.projects.environments import CANARY
+from tests.kit.projects.local_sentinels import Deployment
 from tests.kit.traffic.workers import JobQueue, job_queue
 from tests.kit.waiting import wait_for
 from tests.released.record import check_out

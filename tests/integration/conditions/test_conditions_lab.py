@@ -5,11 +5,11 @@ from itertools import islice
 
 import pytest
 import redis
-from tests.integration.sentinel.test_sentinels_lab import SERVER, Deployment, is_proved
 from tests.kit.conditions.full_shards import own_keys
 from tests.kit.conditions.slow_shards import begin_full_copy, rewrite_at_once, slow_down
 from tests.kit.conditions.table import CONDITIONS
 from tests.kit.hosts.lab_cluster import Deployed
+from tests.kit.hosts.lab_sentinels import SERVER, Deployment, is_proved
 from tests.kit.hosts.reboots import boot_ids, rebooted
 from tests.kit.projects.environments import CANARY, client
 from tests.kit.waiting import wait_for

@@ -4,62 +4,23 @@ from __future__ import annotations
 
 import subprocess
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
 import redis
-from tests.integration.data_safety.test_newest_copy import (
-    NEW,
-    OLD,
-    SNAPSHOTS,
-    Cluster,
-    Keys,
-    frozen,
-    pid_of,
-    start_alone,
-)
-from tests.integration.sentinel.test_sentinels_local import Deployment, is_proved
+from tests.integration.data_safety.copies import NEW, OLD, SNAPSHOTS, Cluster, Keys, frozen, pid_of, start_alone
+from tests.integration.data_safety.outages import boot, deploy_with_keys, made, watched
 from tests.kit.failures.bad_disks import at, await_disks, damage, data_of, kill_all, reinstall
 from tests.kit.failures.power import cut_power, disk_at
 from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
-from tests.kit.ports import block
-from tests.kit.projects.local_cluster import Local, claimed
+from tests.kit.projects.local_cluster import Local
+from tests.kit.projects.local_sentinels import Deployment, is_proved
 from tests.kit.waiting import wait_for
 
+__all__ = ["made", "watched"]
 pytestmark = pytest.mark.engine
-
-
-@pytest.fixture
-def made(tmp_path) -> Iterator[Local]:
-    with claimed(tmp_path) as made:
-        yield made
-
-
-@pytest.fixture
-def watched(tmp_path) -> Iterator[Deployment]:
-    """Three servers with Sentinels, not deployed yet."""
-    with block(3) as ports:
-        made = Deployment(tmp_path, ports)
-        try:
-            yield made
-        finally:
-            made.end()
-
-
-def deploy_with_keys(watched: Deployment, more: str = "") -> None:
-    watched.write(watched.spec(more))
-    assert is_proved(done := watched.shardwright("deploy", ".")), done
-    with at(watched.primary()).client() as primary:
-        primary.mset(OLD)
-        assert primary.wait(2, 4000) == 2
-
-
-def boot(made: Local) -> None:
-    start_alone(made, "all")
-    wait_for(lambda: all(at(port).cluster("info")["cluster_state"] == "ok" for port in made.ports[:3]), limit=120)
 
 
 def back_up(made) -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 import redis
 from tests.docs.pages import blocks
-from tests.integration.data_safety.test_lost_data_lab import eventually
-from tests.integration.pyinfra.test_own_project_lab import INVENTORY, Project
+from tests.integration.data_safety.lab_project import eventually
 from tests.kit.hints.advice import advised
+from tests.kit.hosts.own_project import INVENTORY, Project
 from tests.kit.projects.environments import CANARY, ROOT, client
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(3000)]

@@ -4,7 +4,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.integration.sentinel.test_standalone_local import SENTINELS, at, local, says, write  # noqa: F401 - a fixture
+from tests.kit.projects.local_standalone import SENTINELS, at, local, says, write  # noqa: F401 - a fixture
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long, pytest.mark.timeout(600)]

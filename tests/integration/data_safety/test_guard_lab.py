@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.integration.data_safety.test_lost_data_lab import KEYS, eventually, filled_cluster
+from tests.integration.data_safety.lab_project import KEYS, eventually, filled_cluster
 from tests.kit.failures.aside import garble
 from tests.kit.lab import Lab
 

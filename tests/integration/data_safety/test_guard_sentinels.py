@@ -8,11 +8,12 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from tests.integration.data_safety.test_lost_data_local import KEYS, STOP, USERS, at, await_disks, data_of, kill_all
-from tests.integration.sentinel.test_sentinels_local import LIMIT, Deployment, is_proved
 from tests.kit.failures.aside import garble, keys_in, put_back, sets_of
+from tests.kit.failures.bad_disks import at, await_disks, data_of, kill_all
+from tests.kit.failures.lost_data import KEYS, STOP, USERS
 from tests.kit.hints.advice import advised
 from tests.kit.ports import block
+from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.engine, pytest.mark.long]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.integration.data_safety.test_lost_data_lab import KEYS, Project, count_right, eventually
+from tests.integration.data_safety.lab_project import KEYS, Project, count_right, eventually
 from tests.kit.lab import Lab, LabHost
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(1800)]

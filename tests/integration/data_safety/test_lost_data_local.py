@@ -8,21 +8,16 @@ from collections.abc import Iterator
 
 import pytest
 import redis
-from tests.integration.sentinel.test_sentinels_local import Deployment, is_proved
 from tests.kit.failures.bad_disks import at, await_disks, data_of, delete_files, kill_all, reinstall
+from tests.kit.failures.lost_data import KEYS, STOP, USERS
 from tests.kit.hints.advice import advised
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY
 from tests.kit.projects.local_cluster import Local, claimed
+from tests.kit.projects.local_sentinels import Deployment, is_proved
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
-
-KEYS = {f"k{n}": str(n) for n in range(1000)}
-STOP = ("stop", ".", "--allow", "stops-servers")
-USERS = """\
-users:
-  copy: {role: replication, password: {env: NEXT_PASSWORD}}"""
 
 
 class TestCluster:

@@ -6,15 +6,14 @@ import json
 import os
 import re
 import shutil
-import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 
 import pytest
 import redis
-from tests.integration.sentinel.test_sentinels_local import Deployment, is_proved
+from tests.integration.data_safety.copies import NEW, OLD, QUICK, SNAPSHOTS, Cluster, frozen, pid_of, start_alone
 from tests.kit.failures.bad_disks import (
     at,
     await_disks,
@@ -30,64 +29,13 @@ from tests.kit.hints.advice import advised
 from tests.kit.hints.incidents import on_page
 from tests.kit.ports import block
 from tests.kit.projects.ansible_runs import Played
-from tests.kit.projects.environments import CANARY, Result
 from tests.kit.projects.local_cluster import Local, claimed
+from tests.kit.projects.local_sentinels import Deployment, is_proved
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
 
-OLD = {f"k{n}": "old" for n in range(600)}
-NEW = {f"k{n}": "new" for n in range(900)}
 STOP = ("stop", ".", "--allow", "stops-servers")
-QUICK = "settings: {cluster-node-timeout: 3000}"
-SNAPSHOTS = "persistence: {aof: false}"
-
-
-class Keys:
-    """The keys of a cluster that runs."""
-
-    def __init__(self, made: Local, *, aof: bool = False) -> None:
-        self.made, self.aof = made, aof
-
-    def client(self, port: int = 0) -> redis.RedisCluster:
-        return redis.RedisCluster("127.0.0.1", port or self.made.ports[0], password=CANARY, decode_responses=True)
-
-    def write(self, keys: dict[str, str], up: list[int] | None = None) -> None:
-        up = up or self.made.ports
-        self.client(up[0]).mset_nonatomic(keys)
-        if self.aof:
-            await_disks(up)
-
-    def values(self, port: int = 0) -> dict[str, str]:
-        values = self.client(port).mget_nonatomic([*NEW])
-        return {key: value for key, value in zip(NEW, values, strict=True) if value is not None}
-
-    def shards(self) -> list[tuple[int, int]]:
-        """The ports of each primary and its replica."""
-        return sorted((above, port) for port in self.made.ports if (above := at(port).info().get("master_port")))
-
-    def run(self, line: str) -> Result:
-        words = line.split()
-        return self.made.shardwright(words[0], ".", *words[1:])
-
-    def type(self, line: str) -> Result:
-        return self.made.shardwright(*line.split()[1:])
-
-    def recovers(self, verb: str = "deploy") -> None:
-        assert (done := self.run(verb)).proved, done
-        assert self.values() == NEW
-        assert verb != "deploy" or self.made.run().changed_nothing
-
-
-class Cluster(Keys):
-    """A cluster with the keys `OLD`."""
-
-    def __init__(self, made: Local, more: str = "", replicas: int = 1) -> None:
-        super().__init__(made, aof=SNAPSHOTS not in more)
-        made.ports = [made.ports[0] + number for number in range(3 + 3 * replicas)]
-        made.write(made.spec(f"{QUICK}\n{more}").replace("replicas: 1", f"replicas: {replicas}"))
-        assert (done := made.shardwright("deploy", ".")).proved, done
-        self.write(OLD)
 
 
 def outage(made: Local | Deployment, kind: str) -> None:
@@ -97,31 +45,10 @@ def outage(made: Local | Deployment, kind: str) -> None:
         kill_all(made)
 
 
-def pid_of(made: Local | Deployment, port: int) -> int:
-    return int((made.base / f"run/{made.name}/{port}/server.pid").read_text())
-
-
 def answers(port: int) -> bool:
     with suppress(redis.ConnectionError):
         return redis.Redis("127.0.0.1", port).ping()
     return False
-
-
-def start_alone(made: Local | Deployment, *ports: int) -> None:
-    """As a boot does, with nobody there."""
-    for port in ports:
-        Deployment.script(made, "service", "start", port)
-
-
-@contextmanager
-def frozen(pids: list[int]) -> Iterator[None]:
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for pid in pids:
-            os.kill(pid, signal.SIGCONT)
 
 
 class TestCluster:

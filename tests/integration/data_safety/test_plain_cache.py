@@ -5,12 +5,12 @@ from __future__ import annotations
 import subprocess
 
 import pytest
-from tests.integration.data_safety.test_after_an_outage import boot, deploy_with_keys, made, watched
-from tests.integration.data_safety.test_newest_copy import OLD, QUICK, Keys, frozen, pid_of, start_alone
-from tests.integration.sentinel.test_sentinels_local import LIMIT, Deployment, is_proved
+from tests.integration.data_safety.copies import OLD, QUICK, Keys, frozen, pid_of, start_alone
+from tests.integration.data_safety.outages import boot, deploy_with_keys, made, watched
 from tests.kit.failures.bad_disks import at, data_of, kill_all
 from tests.kit.hints.advice import advised
 from tests.kit.projects.local_cluster import Local
+from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
 from tests.kit.waiting import wait_for
 
 __all__ = ["made", "watched"]

@@ -12,7 +12,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -21,22 +21,18 @@ from tests.kit.failures.oom_killer import kill_for_memory
 from tests.kit.loopback.blueprint_site import connect
 from tests.kit.projects.deploy_lock import break_lock
 from tests.kit.projects.environments import CANARY, NEXT, Result, client, logs_in, watched_arguments
-from tests.kit.projects.local_cluster import Local, claimed, read_until
+from tests.kit.projects.fixtures import local
+from tests.kit.projects.local_cluster import Local, read_until
 from tests.kit.traffic.login_writer import knocking
 from tests.kit.traffic.writer import Told, writing
 from tests.kit.waiting import wait_for
 
 from shardwright.platforms.hosts.control.lock import HEARTBEAT_SECONDS
 
+__all__ = ["local"]
 pytestmark = pytest.mark.engine
 
 SHARDWRIGHT = Path(sys.executable).with_name("shardwright")
-
-
-@pytest.fixture
-def local(tmp_path: Path) -> Iterator[Local]:
-    with claimed(tmp_path) as made:
-        yield made
 
 
 def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None:

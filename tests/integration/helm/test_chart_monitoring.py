@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 import yaml
-from tests.docs.test_alerts import FAULTS, healthy, in_namespace, require_alerts, without
+from tests.kit.monitoring.alerts import FAULTS, healthy, in_namespace, require_alerts, without
 from tests.kit.pods.helm import CHART, HELM, needs_helm
 from tests.kit.projects.environments import SHARDWRIGHT
 

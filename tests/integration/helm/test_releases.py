@@ -3,32 +3,21 @@
 from __future__ import annotations
 
 import re
-import secrets
 from base64 import b64decode
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 import redis
-from tests.kit.kubernetes import KubernetesCluster
-from tests.kit.pods.deployment import Pods, import_engine, lost_writes, pods_of
+from tests.kit.pods.deployment import Pods, lost_writes
 from tests.kit.pods.helm import Release, needs_helm
+from tests.kit.pods.helm_release import KEYS, release
 from tests.kit.pods.pruning import at_risk, live_objects
 from tests.kit.pods.sentinel_pods import MODE
 from tests.kit.projects.environments import CANARY
 from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
 
+__all__ = ["release"]
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1500), needs_helm]
-KEYS = {f"key-{n}": f"value-{n}" for n in range(300)}
-
-
-@pytest.fixture
-def release(kubernetes: KubernetesCluster, tool_image: str, tmp_path: Path) -> Iterator[Release]:
-    lab, space = kubernetes.lab, f"helm-{secrets.token_hex(3)}"
-    with pods_of(lab, tmp_path, import_engine(lab, tmp_path), space) as pods:
-        yield Release(pods, tool_image)
-    lab.kubectl("delete", "clusterrole,clusterrolebinding", f"shardwright:{space}:cache", "--ignore-not-found")
 
 
 def write(pods: Pods, shards: int) -> None:

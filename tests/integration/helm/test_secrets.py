@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.kubernetes.test_dead_node import alone
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods.dead_node import VALUES, await_silence, dead, has_all_replicas, node_of_reconciler
 from tests.kit.pods.deployment import import_engine, pods_of
+from tests.kit.pods.earlier_namespaces import alone
 from tests.kit.pods.helm import Release, needs_helm
 from tests.kit.pods.reconciling import members
 from tests.kit.pods.sentinel_pods import MODE

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 import redis
-from tests.integration.hosts.test_units_systemd import answers, lay_out
+from tests.integration.hosts.units import answers, lay_out
 from tests.kit.failures.oom_killer import kill_for_memory, pid_of
 from tests.kit.lab.lab import Lab, LabHost
 from tests.kit.loopback.blueprint_site import connect

@@ -9,6 +9,7 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 import redis
+from tests.integration.hosts.units import answers, lay_out
 from tests.kit.lab.lab import Lab, LabHost
 from tests.kit.loopback.blueprint_site import connect, hash_without_passwords
 from tests.kit.projects.specs import NASTY
@@ -39,16 +40,6 @@ def blueprint_for(address: str, product: Product) -> Blueprint:
         service_manager=ServiceManager.SYSTEMD,
     )
     return blueprint(spec, processes(spec, topology_of(spec)), "h1", engine_install(spec, facts_of(default_bundle())))
-
-
-def lay_out(host: LabHost, found: Blueprint) -> None:
-    for d in found.directories:
-        host.exec(f"mkdir -p {d.path} && chown {d.owner}:{d.group} {d.path} && chmod {d.mode} {d.path}")
-    for f in found.files:
-        host.exec(f"install -D -o {f.owner} -g {f.group} -m {f.mode} /dev/stdin '{f.path}'", stdin=f.content)
-    host.exec(
-        f"systemctl daemon-reload && {found.guard} adopt {' '.join(str(i.endpoint.port) for i in found.instances)}"
-    )
 
 
 @pytest.fixture(scope="module")
@@ -90,13 +81,6 @@ def running(site: tuple[LabHost, Blueprint]) -> Running:
     client = connect(where.host, where.port, NASTY)
     wait_for(lambda: answers(client), "the server answers")
     return host, found, client
-
-
-def answers(client: redis.Redis) -> bool:
-    try:
-        return bool(client.ping())
-    except redis.ConnectionError:
-        return False
 
 
 def show(host: LabHost, unit: str, name: str) -> str:

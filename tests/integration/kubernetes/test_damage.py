@@ -11,7 +11,7 @@ from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
 import redis
-from tests.integration.kubernetes.test_last_copy import AOF, STOP, Cluster, damage, data_of, does, environment, server
+from tests.integration.kubernetes.pod_data import AOF, STOP, Cluster, damage, data_of, does, environment, server
 from tests.kit.hints.advice import advised
 from tests.kit.pods.reconciling import members, reconciler_of
 from tests.kit.pods.sentinel_pods import MODE

@@ -1,8 +1,7 @@
 """A node of a real Kubernetes dies for good. The tests of a class share one deployment, and each leaves it whole."""
 
 import re
-import secrets
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 
 import pytest
 from tests.kit.pods.dead_node import (
@@ -25,31 +24,14 @@ from tests.kit.pods.dead_node import (
     volumes,
     with_new_volumes,
 )
-from tests.kit.pods.deployment import import_engine, lost_writes, pods_of
+from tests.kit.pods.deployment import lost_writes
+from tests.kit.pods.earlier_namespaces import alone
 from tests.kit.pods.helm import Release, needs_helm
 from tests.kit.pods.reconciling import is_healed, members
 from tests.kit.pods.sentinel_pods import MODE, SentinelPods
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1200)]
-
-
-@contextmanager
-def alone(kubernetes, directory):
-    """With the ClusterRole, a deploy would take the claims of earlier tests for its own in another namespace."""
-    if (lab := kubernetes.lab) is None:
-        pytest.skip("the nodes of a cluster that somebody else runs can't be killed")
-    space = f"dead-{secrets.token_hex(3)}"
-    ending = ("get", "namespaces", "--field-selector=status.phase=Terminating", "--output=jsonpath={..metadata.name}")
-    for earlier in lab.kubectl(*ending).split():  # Kubernetes would take minutes
-        lab.kubectl(f"--namespace={earlier}", "delete", "pods,pvc", "--all", "--force", "--wait=false")
-    elsewhere = ("get", "pvc", "--all-namespaces", "--selector=app.kubernetes.io/instance=cache", "--output=name")
-    wait_for(lambda: not lab.kubectl(*elsewhere), "the claims of earlier tests are gone", limit=200)
-    with pods_of(lab, directory, import_engine(lab, directory), space) as pods:
-        account = f"--serviceaccount={space}:deployer"
-        lab.kubectl("create", "clusterrolebinding", space, "--clusterrole=shardwright", account)
-        yield pods
-    lab.kubectl("delete", "clusterrole,clusterrolebinding", space, f"shardwright:{space}:cache", "--ignore-not-found")
 
 
 @pytest.fixture(scope="class")

@@ -7,9 +7,10 @@ import signal
 
 import pytest
 import redis
-from tests.integration.helm.test_releases import KEYS, release
+from tests.integration.kubernetes.pod_clients import at, primary_of
 from tests.kit.pods.deployment import Pods
 from tests.kit.pods.helm import Release, needs_helm
+from tests.kit.pods.helm_release import KEYS, release
 from tests.kit.pods.sentinel_pods import MODE
 from tests.kit.projects.environments import CANARY
 from tests.kit.waiting import wait_for
@@ -19,16 +20,6 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(1800
 
 CACHE = (("  storage: {size: 1Gi}\n", ""), ('save: ["3600 1"]', "save: []"))
 NEW_TEMPLATE = ("  namespace:", "  annotations: {example.com/round: two}\n  namespace:")
-
-
-def at(pods: Pods, pod: str) -> redis.Redis:
-    address = pods.kubectl("get", "service", pod, "--output=jsonpath={.spec.clusterIP}")
-    return redis.Redis(address, password=CANARY, socket_timeout=10)
-
-
-def primary_of(pods: Pods, members: list[str]) -> str:
-    (primary,) = (pod for pod in members if at(pods, pod).info()["role"] == "master")
-    return primary
 
 
 def await_shard(release: Release, members: list[str], keys: int) -> None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import pytest
 import redis
-from tests.integration.kubernetes.test_plain_cache import at, primary_of
+from tests.integration.kubernetes.pod_clients import at, primary_of
 from tests.kit.kubernetes import KubernetesCluster
 from tests.kit.pods.deployment import import_engine, lost_writes, pods_of
 from tests.kit.projects.environments import CANARY

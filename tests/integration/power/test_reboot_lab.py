@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.integration.sentinel.test_sentinels_lab import SERVER, Deployment, is_proved, row, through_haproxy
+from tests.kit.hosts.lab_sentinels import SERVER, Deployment, is_proved, row, through_haproxy
 from tests.kit.hosts.reboots import COUNT, boot_ids, patches, rebooted
 from tests.kit.lab import Lab, LabHost
 from tests.kit.projects.environments import CANARY, ROOT, Environment, Result, client

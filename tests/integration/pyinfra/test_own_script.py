@@ -12,8 +12,9 @@ from contextlib import contextmanager
 import pytest
 import redis
 from tests.kit.hints.advice import advised
-from tests.kit.projects.environments import CANARY, PYINFRA, ROOT, Result, client
+from tests.kit.projects.environments import CANARY, PYINFRA, ROOT, client
 from tests.kit.projects.local_cluster import STANDALONE, claimed
+from tests.kit.projects.own_script import command, pyinfra
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
@@ -47,24 +48,6 @@ def with_scripts(local):
 def write(local, name, text):
     (local.directory / name).write_text(IMPORTS + text)
     return name
-
-
-def command(local, *words, typed="", **variables):
-    done = subprocess.run(
-        words,
-        cwd=local.directory,
-        env=local.environ() | variables,
-        input=typed,
-        capture_output=True,
-        text=True,
-        timeout=240,
-        check=False,
-    )
-    return Result(done.returncode, done.stdout, done.stderr)
-
-
-def pyinfra(local, *words, inventory="inventory.py", **options):
-    return command(local, PYINFRA, "-y", inventory, *words, **options)
 
 
 def asking(local, *words, **options):

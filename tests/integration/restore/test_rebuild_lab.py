@@ -15,10 +15,11 @@ import pytest
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from tests.integration.restore.test_rebuild_local import KEYS, LIBRARY
-from tests.integration.sentinel.test_sentinels_lab import Deployment
-from tests.integration.storage.test_nfs import nfs
+from tests.integration.restore.rebuilds import KEYS, LIBRARY
+from tests.kit.backups.lab_rebuilds import ONE_HOST, clients, succeed
 from tests.kit.hosts.lab_cluster import Deployed
+from tests.kit.hosts.lab_sentinels import Deployment
+from tests.kit.hosts.nfs import nfs
 from tests.kit.lab import Lab, LabHost
 from tests.kit.lab.guest import Guest, NfsServer, own_kernel
 from tests.kit.projects.environments import CANARY, ROOT, SHARDWRIGHT, Environment, client, logs_in
@@ -29,28 +30,8 @@ from shardwright.spec.model.mounts import NFS_OPTIONS
 __all__ = ["nfs"]
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.timeout(2400)]
 
-ONE_HOST = """\
-name: trial
-engine: bundled
-replicas: 0
-spread: none
-ssh: {{user: deploy, key: {0.ssh_key}, known_hosts: {0.known_hosts}}}
-hosts: [{{name: h1, address: {0.address}, instances: 3}}]
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-"""
 ON_NFS = ONE_HOST + 'storage: [{{use: data, path: /srv/data, server: {1}, export: "/export/{{host}}"}}]\n'
 TOOK = re.compile(r"\(\d[^()]* (s|min)\)$", re.MULTILINE)
-
-
-def succeed(site: Environment, command: str) -> str:
-    done = site.shardwright(*command.split(), timeout=900)
-    print(f"$ shardwright {command}\n{done}", flush=True)
-    assert done.code == 0, done
-    return done.out
-
-
-def clients(host: LabHost) -> redis.RedisCluster:
-    return redis.RedisCluster(host.address, 6379, password=CANARY, decode_responses=True, socket_timeout=60)
 
 
 def fill_in(host: LabHost) -> None:

@@ -14,21 +14,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from tests.integration.restore.test_rebuild_local import (
-    KEYS,
-    LIBRARY,
-    clients_at_the_door,
-    killed_pyinfra,
-    lose_all_hosts,
-    play,
-)
-from tests.integration.restore.test_seed_boot import COPIED, SEEDED
-from tests.integration.sentinel.test_sentinels_local import Deployment
+from tests.integration.restore.rebuilds import KEYS, LIBRARY, clients_at_the_door, killed_pyinfra, lose_all_hosts, play
+from tests.integration.restore.seed_boots import COPIED, SEEDED
 from tests.kit.backups.commands import engine
+from tests.kit.backups.one_primary import described
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.hints.advice import advised
-from tests.kit.ports import block
 from tests.kit.projects.environments import Result
+from tests.kit.projects.local_sentinels import Deployment
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 RESTORE = ("restore", ".", "--from", "sets")
@@ -41,23 +34,6 @@ class Saved:
     sets: Path
     product: str
     program: Path
-
-
-@contextmanager
-def described(directory: Path, product: str, program: Path, *, sentinels: bool, more: str = "") -> Iterator[Deployment]:
-    """A deployment that does not exist yet."""
-    with block(3) as ports:
-        made = Deployment(directory, ports if sentinels else ports[:1])
-        text = made.spec(f"settings: {{repl-diskless-sync-delay: 0}}\n{more}", down_after=30)
-        text = text.replace("engine: bundled", f"engine: {{product: {product}, program: {program}}}")
-        if not sentinels:
-            text = "\n".join(line for line in text.splitlines() if not line.startswith("sentinel:"))
-            text = text.replace("mode: sentinel", "mode: standalone")
-        made.write(text)
-        try:
-            yield made
-        finally:
-            made.end()
 
 
 def save(directory: Path, product: str, series: str) -> Saved:

@@ -4,16 +4,16 @@ import time
 
 import pytest
 import redis
-from tests.engine.restore.test_restore_lost import lose
-from tests.engine.restore.test_restore_lost import restore as restore_lost
-from tests.integration.deploy.test_hosts_local import local
-from tests.integration.restore.test_rebuild_local import killed_pyinfra
-from tests.integration.restore.test_seed_boot import COPIED, SEEDED, shaped
-from tests.integration.sentinel.test_sentinels_local import Deployment, is_proved
+from tests.integration.restore.rebuilds import killed_pyinfra
+from tests.integration.restore.seed_boots import COPIED, SEEDED, shaped
 from tests.kit.backups.commands import PASSWORD, Site, backed_up, engine, run
+from tests.kit.backups.lost_shards import lose
+from tests.kit.backups.lost_shards import restore as restore_lost
 from tests.kit.loopback.clusters import lab
 from tests.kit.ports import block
 from tests.kit.projects.environments import CANARY
+from tests.kit.projects.fixtures import local
+from tests.kit.projects.local_sentinels import Deployment, is_proved
 
 from shardwright.app.backup_drill import drill
 from shardwright.backups.control import restore_samples, snapshot_keys

@@ -4,14 +4,14 @@ import os
 import shutil
 
 import pytest
-from tests.integration.deploy.test_hosts_local import local
-from tests.integration.restore.test_seed_boot import shaped
-from tests.integration.sentinel.test_sentinels_local import Deployment
+from tests.integration.restore.seed_boots import shaped
 from tests.kit.backups.commands import PASSWORD, Site, backed_up, engine, run
+from tests.kit.engines.apt_cache import APT_CACHE
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.loopback.clusters import client, lab
 from tests.kit.ports import block
-from tests.unit.hosts.test_package_versions import APT_CACHE
+from tests.kit.projects.fixtures import local
+from tests.kit.projects.local_sentinels import Deployment
 
 __all__ = ["local"]
 pytestmark = pytest.mark.engine

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.restore.test_rebuild_local import KEYS, fill_in, lose_all_hosts
+from tests.integration.restore.rebuilds import KEYS, fill_in, lose_all_hosts
 from tests.kit.backups.commands import program
 from tests.kit.backups.s3 import s3_server
 from tests.kit.projects.environments import CANARY, Environment

@@ -13,12 +13,13 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.deploy.test_hosts_local import local
-from tests.integration.restore.test_rebuild_local import clients_at_the_door, killed_pyinfra
+from tests.integration.restore.rebuilds import clients_at_the_door, killed_pyinfra
+from tests.integration.restore.seed_boots import COPIED, SEEDED, shaped
 from tests.kit.backups.commands import PASSWORD, Site, engine, fill_in, program, run
 from tests.kit.loopback.clusters import lab
 from tests.kit.privileges import MOUNT, skip_unless_root_may
 from tests.kit.projects.environments import CANARY, Result, client
+from tests.kit.projects.fixtures import local
 from tests.kit.projects.local_cluster import Local, read_until
 from tests.kit.waiting import wait_for
 
@@ -26,7 +27,6 @@ from shardwright.platforms.hosts.state.preflight import LEAST_FREE_KIB
 
 __all__ = ["local"]
 pytestmark = pytest.mark.engine
-SEEDED, COPIED = "the servers load the snapshots themselves", "keys are copied one by one"
 READS = {
     b"string": lambda one, key: one.get(key),
     b"hash": lambda one, key: one.hgetall(key),
@@ -66,12 +66,6 @@ def backups(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Backups]:
     directory = tmp_path_factory.mktemp("source")
     with lab(directory, 4, password=PASSWORD) as made:
         yield Backups(Site(made, directory, "seeds", replicas=0))
-
-
-def shaped(local: Local, shards: int, replicas: int, more: str = "") -> None:
-    del local.ports[shards * (1 + replicas) :]
-    text = local.spec(f"settings: {{repl-diskless-sync-delay: 0}}\n{more}")
-    local.write(text.replace("shards: 3", f"shards: {shards}").replace("replicas: 1", f"replicas: {replicas}"))
 
 
 def restore(local: Local, folder: Path, *more: str) -> Result:

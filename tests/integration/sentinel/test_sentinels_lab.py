@@ -5,85 +5,23 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
-from redis.sentinel import MasterNotFoundError, Sentinel
+from tests.kit.hosts.lab_sentinels import SENTINEL, SERVER, Deployment, is_proved, row, through_haproxy
 from tests.kit.lab import Lab, LabHost
 from tests.kit.monitoring.logs import following
-from tests.kit.projects.ansible_runs import Played
-from tests.kit.projects.environments import CANARY, Result, client, logs_in
+from tests.kit.projects.environments import CANARY, client, logs_in
 from tests.kit.traffic.writer import SINGLE, writing
 from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
-SPEC = """\
-name: trial
-mode: sentinel
-engine: {engine}
-spread: zone
-ssh: {{user: deploy, key: {key}, known_hosts: {known_hosts}}}
-hosts:
-{hosts}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-sentinel: {{primary_name: cache, down_after: 3, failover_timeout: 5}}
-users: {{metrics: {{role: exporter, password: {{env: NEXT_PASSWORD}}}}}}
-haproxy: true
-"""
-SERVER, SENTINEL = "shardwright-trial@6379", "shardwright-trial-sentinel@26379"
 PAUSE = 0.05
 WINDOW = 5 + 2
 """Seconds of writes that a cut may lose: `min-replicas-max-lag`, which a server rounds down and checks once a second."""
 LIMIT = 60.0
 """Seconds for a failover: at times no Sentinel is elected at the first attempt."""
-
-
-def row(host: LabHost, more: str = "") -> str:
-    return f"  - {{name: {host.name}, address: {host.address}, zone: {host.zone}{more}}}"
-
-
-class Deployment(Played):
-    """A server and a Sentinel on each of three hosts."""
-
-    def __init__(self, directory: Path, hosts: list[LabHost], engine: str) -> None:
-        self.hosts = {host.address: host for host in hosts}
-        rows = "\n".join(map(row, hosts))
-        key, known_hosts = hosts[0].ssh_key, hosts[0].known_hosts
-        given = {"password": CANARY, "socket_timeout": 1, "retry": Retry(NoBackoff(), 0)}
-        self.client = Sentinel([(address, 26379) for address in self.hosts], sentinel_kwargs=given, **given)
-        super().__init__(directory, SPEC.format(engine=engine, key=key, known_hosts=known_hosts, hosts=rows))
-
-    def write_everywhere(self, word: str) -> None:
-        """Set a key, and wait until both replicas have it."""
-        primary = self.primary()
-        assert primary is not None
-        with client(primary.address, 6379) as one:
-            one.set("greeting", word)
-            assert one.wait(2, 5000) == 2
-
-    def primary(self) -> LabHost | None:
-        """The host that the Sentinels name; None while they take its server for down."""
-        try:
-            return self.hosts[self.client.discover_master("cache")[0]]
-        except MasterNotFoundError:
-            return None
-
-    def replicas(self) -> set[str]:
-        """Addresses of the replicas that the Sentinels take for well."""
-        return {address for address, _ in self.client.discover_slaves("cache")}
-
-
-def through_haproxy(host: LabHost | None) -> str | None:
-    """The greeting of the server that haproxy on this host leads to; None if it leads nowhere."""
-    try:
-        with redis.Redis(host.address if host else "", 16379, password=CANARY, retry=Retry(NoBackoff(), 0)) as one:
-            return one.get("greeting").decode()
-    except redis.ConnectionError:
-        return None
 
 
 def say(host: LabHost, text: str) -> None:
@@ -93,10 +31,6 @@ def say(host: LabHost, text: str) -> None:
 
 def follows_journal(host: LabHost) -> bool:
     return "journalctl" in host.exec("cat /proc/[0-9]*/comm", check=False).stdout.split()
-
-
-def is_proved(result: Result) -> bool:
-    return result.code == 0 and "proved: 1 primary, 2 replicas, 3 Sentinels" in result.out
 
 
 @pytest.fixture(scope="module")

@@ -6,10 +6,8 @@ Judged by redis-py's Sentinel client, as an application uses it.
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -18,92 +16,17 @@ from pathlib import Path
 
 import pytest
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
-from redis.sentinel import MasterNotFoundError, Sentinel
 from tests.docs.pages import blocks
 from tests.kit.engines.releases import release_or_skip
 from tests.kit.monitoring.metrics import EXPORTER, alert_metrics, labels, scrape
 from tests.kit.ports import block
-from tests.kit.processes import kill_working_in
 from tests.kit.projects.certificates import openssl, served_certificate
-from tests.kit.projects.environments import CANARY, NEXT, ROOT, Environment, Result, logs_in, watched_arguments
+from tests.kit.projects.environments import CANARY, NEXT, ROOT, logs_in, watched_arguments
+from tests.kit.projects.local_sentinels import LIMIT, Deployment, is_proved
 from tests.kit.traffic.writer import writing
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
-
-SPEC = """\
-name: {name}
-mode: sentinel
-engine: bundled
-spread: none
-hosts:
-  - {{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}
-ssh: {{sudo: false}}
-user: ""
-paths: {{base: ./base}}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-sentinel: {{primary_name: cache, down_after: {down_after}, failover_timeout: 5}}
-{more}
-"""
-LIMIT = 120.0
-"""Seconds for a failover: at times no Sentinel is elected at the first attempt."""
-
-
-class Deployment(Environment):
-    """Three servers and the Sentinels beside them, in a directory of their own."""
-
-    def __init__(self, directory: Path, ports: range) -> None:
-        self.name, self.ports, self.base = f"test-{ports[0]}", [*ports], directory / "base"
-        self.ssl: dict[str, object] = {}
-        super().__init__(directory, self.spec())
-
-    def spec(self, more: str = "", down_after: int = 2) -> str:
-        return SPEC.format(name=self.name, ports=self.ports, down_after=down_after, more=more)
-
-    @property
-    def client(self) -> Sentinel:
-        """What an application uses; the Sentinels' password is apart from that of the servers."""
-        places = [("127.0.0.1", port + 20_000) for port in self.ports]
-        given = {"password": CANARY, "socket_timeout": 2, **self.ssl}
-        return Sentinel(places, sentinel_kwargs=given, **given)
-
-    def primary(self) -> int:
-        """The port that the Sentinels name; 0 while they take the primary for down."""
-        try:
-            return int(self.client.discover_master("cache")[1])
-        except MasterNotFoundError:
-            return 0
-
-    def replicas(self) -> set[int]:
-        return {int(port) for _, port in self.client.discover_slaves("cache")}
-
-    def at(self, port: int) -> redis.Redis:
-        once = Retry(NoBackoff(), 0)
-        return redis.Redis(
-            "127.0.0.1", port, password=CANARY, socket_timeout=5, retry=once, decode_responses=True, **self.ssl
-        )
-
-    def kill(self, port: int) -> None:
-        """As `kill -9` does; returns when the process is gone."""
-        pid = int((self.base / f"run/{self.name}/{port}/server.pid").read_text())
-        os.kill(pid, signal.SIGKILL)
-        wait_for(lambda: not Path(f"/proc/{pid}/cwd").exists(), limit=LIMIT)
-
-    def script(self, name: str, verb: str, port: int) -> str:
-        """Run `shardwright-service` or `shardwright-guard`, which must succeed. Returns what it printed."""
-        words = [self.base / f"prefix/{self.name}/shardwright-{name}", verb, str(port)]
-        done = subprocess.run(words, capture_output=True, text=True, timeout=LIMIT, check=False)
-        assert done.returncode == 0, done
-        return done.stdout + done.stderr
-
-    def end(self) -> None:
-        kill_working_in(self.base)
-
-
-def is_proved(result: Result) -> bool:
-    return result.code == 0 and "proved: 1 primary, 2 replicas, 3 Sentinels" in result.out
 
 
 @pytest.fixture(scope="module")

@@ -7,57 +7,24 @@ import os
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 from tests.kit.hints.advice import advised
 from tests.kit.monitoring.metrics import EXPORTER, scrape
-from tests.kit.projects.environments import CANARY, NEXT, Result
-from tests.kit.projects.local_cluster import Local, claimed
+from tests.kit.projects.environments import CANARY, NEXT
+from tests.kit.projects.local_cluster import Local
+from tests.kit.projects.local_standalone import SENTINELS, at, local, says, write
 from tests.kit.traffic.writer import SINGLE, writing
 from tests.kit.waiting import wait_for
 
 from shardwright.app.health.members import members_script, parse_members
 
+__all__ = ["local"]
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(600)]
 
-SPEC = """\
-name: {name}
-engine: bundled
-spread: none
-hosts:
-  - {{name: here, address: 127.0.0.1, connect: "@local", ports: {ports}}}
-ssh: {{sudo: false}}
-user: ""
-paths: {{base: ./base}}
-security: {{password: {{env: SHARDWRIGHT_PASSWORD}}}}
-"""
 ALONE = "proved: 1 server, no failover"
-SENTINELS = "mode: sentinel\nreplicas: 1\nsentinel: {primary_name: cache, down_after: 30, failover_timeout: 5}"
 LIMIT = 120.0
-
-
-@pytest.fixture
-def local(tmp_path: Path) -> Iterator[Local]:
-    with claimed(tmp_path) as made:
-        yield made
-
-
-def write(local: Local, *lines: str, servers: int = 1) -> None:
-    local.write(SPEC.format(name=local.name, ports=local.ports[:servers]) + "\n".join(lines))
-
-
-def at(port: int, **more: object) -> redis.Redis:
-    given = {"password": CANARY, "socket_timeout": 30, "retry": Retry(NoBackoff(), 0), "decode_responses": True}
-    return redis.Redis("127.0.0.1", port, **given | more)
-
-
-def says(result: Result, code: int, words: str) -> bool:
-    return result.code == code and words in " ".join(f"{result.out} {result.err}".split())
 
 
 def findings(local: Local) -> dict[str, dict[str, str]]:

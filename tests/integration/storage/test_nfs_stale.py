@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.integration.storage.test_nfs import Host, nfs
+from tests.kit.hosts.nfs import Host, nfs
 from tests.kit.lab import Lab
 from tests.kit.lab.guest import Guest, NfsServer
 from tests.kit.lab.guest_connections import GuestConnections

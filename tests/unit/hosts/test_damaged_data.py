@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts.test_change_script import sh
+from tests.kit.loopback.host_changes import sh
 
 from shardwright.platforms.hosts.state.host_questions import script_text
 

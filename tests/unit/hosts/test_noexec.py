@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts import test_host_look
+from tests.unit.hosts import host_look
 
 from shardwright.app.environment import Environment
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Mount
@@ -42,8 +42,8 @@ def test_the_program_of_a_sidecar_must_be_executable(environment, blueprint, bar
     good, bad = tmp_path / "good", tmp_path / "bad"
     good.touch(0o755)
     bad.touch(0o644)
-    asked = replace(test_host_look.blueprint(tmp_path, 23090), programs=(str(good), str(bad), f"{tmp_path}/absent"))
-    state = replace(bare, not_executable=test_host_look.look(asked, "/usr/bin:/bin").not_executable)
+    asked = replace(host_look.blueprint(tmp_path, 23090), programs=(str(good), str(bad), f"{tmp_path}/absent"))
+    state = replace(bare, not_executable=host_look.look(asked, "/usr/bin:/bin").not_executable)
     assert state.not_executable == (str(bad),)
 
     spec = replace(environment.spec, exporter=Sidecar(Listen.HOST, 2742, str(bad)))

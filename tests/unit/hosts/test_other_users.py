@@ -6,39 +6,34 @@
 from __future__ import annotations
 
 import base64
-import os
-import pwd
 import shlex
 import shutil
 import socket
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from tests.kit.loopback.host_changes import carried_out, change, sh
 from tests.kit.privileges import OTHER_PROCESSES, OTHER_USERS, needs_root, skip_unless_root_may
-from tests.unit.hosts.test_change_script import carried_out, change, sh
-from tests.unit.hosts.test_host_look import blueprint as small_blueprint
+from tests.unit.hosts.host_look import blueprint as small_blueprint
+from tests.unit.hosts.other_users import GID, PRIVATE, UID, Host, give, host, look, their_link, with_library
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Directory, ProgramSource
 from shardwright.platforms.hosts.changes.actions import Remove
 from shardwright.platforms.hosts.changes.restarts import last_line_script
 from shardwright.platforms.hosts.control.send_set import archive
-from shardwright.platforms.hosts.state.host_questions import look_script, script_text
+from shardwright.platforms.hosts.state.host_questions import script_text
 from shardwright.platforms.hosts.state.model import ProcessState
 from shardwright.platforms.hosts.state.parse import parse
 from shardwright.platforms.hosts.takeover import script as takeover
 
-__all__ = ["sh"]
+__all__ = ["host", "sh"]
 
 pytestmark = [pytest.mark.root, skip_unless_root_may(OTHER_USERS)]
 
-NOBODY = pwd.getpwnam("nobody")
-UID, GID = NOBODY.pw_uid, NOBODY.pw_gid
-PRIVATE = "only root may read this\n"
 CONFIG = "port 23090\n"
 ROLE = "replicaof 127.0.0.1 23091\n"
 ADDED = f"# Added by shardwright, from the running server\n{ROLE}"
@@ -58,51 +53,6 @@ int main(int count, char **words) {
 """A stand-in that waits for its input to end. Its version says who has asked for it."""
 
 
-@dataclass
-class Host:
-    """A directory that all users can enter, with a directory of `nobody` and a private file of root."""
-
-    base: Path
-    programs: Path
-
-    def __post_init__(self) -> None:
-        self.theirs, self.private = self.base / "theirs", self.base / "private"
-        self.theirs.mkdir()
-        give(self.theirs)
-        self.private.write_text(PRIVATE)
-        self.private.chmod(0o600)
-
-    def run(self, script: str, stdin: bytes = b"") -> tuple[int, str]:
-        """The exit code and all output of a script of root."""
-        (self.base / "script").write_text(script)
-        done = subprocess.run(
-            [self.programs / "sh", self.base / "script"],
-            input=stdin,
-            env={"PATH": f"{self.programs}:/usr/sbin:/usr/bin:/sbin:/bin", "OF_ROOT": "yes"},
-            extra_groups=[0],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            check=False,
-            timeout=120,
-        )
-        return done.returncode, done.stdout.decode()
-
-    def blueprint(self, port: int = 23090) -> Blueprint:
-        """One server whose data, run and log directory is `theirs`."""
-        small = small_blueprint(self.base, port)
-        names = {"data": "", "pidfile": "pid", "started": "started", "log": f"{port}.log"}
-        instance = replace(small.instances[0], **{field: str(self.theirs / name) for field, name in names.items()})
-        return replace(small, instances=(instance,))
-
-
-@pytest.fixture
-def host(sh: Path) -> Iterator[Host]:
-    with tempfile.TemporaryDirectory(prefix="shardwright-users-") as name:
-        base = Path(name).resolve()
-        base.chmod(0o755)
-        yield Host(base, shutil.copytree(sh, base / "bin", symlinks=True))
-
-
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Path:
     if not shutil.which("cc"):
@@ -110,24 +60,6 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Path:
     program = tmp_path_factory.mktemp("stand-in") / "redis-server"
     subprocess.run(["cc", "-x", "c", "-o", program, "-"], input=SERVER, text=True, check=True)
     return program
-
-
-def give(path: Path) -> Path:
-    os.chown(path, UID, GID, follow_symlinks=False)
-    return path
-
-
-def their_link(link: Path, target: Path) -> Path:
-    link.symlink_to(target)
-    return give(link)
-
-
-def look(blueprint: Blueprint, parts: str) -> str:
-    return look_script([blueprint]).replace("gather main", f"gather together {parts}")
-
-
-def with_library(name: str) -> str:
-    return script_text("other_users.sh") + script_text(name)
 
 
 # --- programs ----------------------------------------------------------------------------------------------------------

@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 from tests.kit.loopback.blueprint_site import Site, site
+from tests.kit.loopback.host_changes import sh
 from tests.kit.privileges import OTHER_PROCESSES, OTHER_USERS, needs_root, skip_unless_root_may
 from tests.kit.waiting import wait_for
-from tests.unit.hosts.test_change_script import sh
-from tests.unit.hosts.test_other_users import GID, PRIVATE, UID, Host, give, host, look, their_link, with_library
+from tests.unit.hosts.other_users import GID, PRIVATE, UID, Host, give, host, look, their_link, with_library
 
 from shardwright.app.health.members import members_script
 from shardwright.platforms.hosts import bootstrap

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from tests.kit.projects.sentinel_blueprint import with_sentinels
 from tests.kit.projects.specs import lab
-from tests.unit.blueprint.test_processes import with_sentinels
 
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.platforms.hosts.blueprint.sidecars import interrupted_proxies

@@ -6,7 +6,7 @@ import subprocess
 from dataclasses import replace
 from pathlib import Path
 
-from tests.unit.hosts.test_change_script import sh
+from tests.kit.loopback.host_changes import sh
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint
 from shardwright.platforms.hosts.changes.removal import Removal, removals

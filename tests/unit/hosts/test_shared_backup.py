@@ -7,9 +7,9 @@ import shlex
 from pathlib import Path
 
 import pytest
+from tests.kit.loopback.host_changes import sh
 from tests.kit.privileges import OTHER_USERS, skip_unless_root_may
-from tests.unit.hosts.test_change_script import sh
-from tests.unit.hosts.test_other_users import PRIVATE, UID, Host, give, host
+from tests.unit.hosts.other_users import PRIVATE, UID, Host, give, host
 
 from shardwright.platforms.hosts.state.host_questions import script_text
 

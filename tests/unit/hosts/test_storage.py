@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts.test_change_script import sh
+from tests.kit.loopback.host_changes import sh
 
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Mount
 from shardwright.platforms.hosts.changes.change_script import batch_script

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.hosts.test_change_script import carried_out, change, sh
+from tests.kit.loopback.host_changes import carried_out, change, sh
 
 import shardwright
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 from base64 import b64encode
 from contextlib import nullcontext
@@ -13,11 +12,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from tests.kit.fake_cluster.clock import VirtualClock
-from tests.kit.kubernetes.api_server import ApiServer, api_server
+from tests.kit.kubernetes.api_server import api_server
 from tests.kit.pods.pod_specs import SPEC
 from tests.kit.projects.environments import CANARY
+from tests.unit.kubernetes.deployments import POD, environment, writes
 
-from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.request import Request
 from shardwright.app.run import run
@@ -38,13 +37,7 @@ from shardwright.platforms.kubernetes.control.storage.volumes import check_class
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.nodes import NodeImage, look
 from shardwright.platforms.kubernetes.pods import PodState
-from shardwright.spec.load import loads
 
-POD = {
-    "metadata": {"uid": "1", "labels": {"shardwright/shard": "shard-1"}},
-    "spec": {"nodeName": "n1", "containers": [{"image": "i"}]},
-    "status": {"containerStatuses": [{"state": {"running": {}}}]},
-}
 CONFIG = """\
 current-context: c
 contexts: [{name: c, context: {cluster: c, namespace: pods}}]
@@ -53,14 +46,6 @@ clusters: [{name: c, cluster: {server: URL}}]
 OURS = {"app.kubernetes.io/managed-by": "shardwright"}
 DEFAULT = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
 PODS, SETS = "/api/v1/namespaces/pods/pods", "/apis/apps/v1/namespaces/pods/statefulsets"
-
-
-def environment(text: str = SPEC) -> Environment:
-    return Environment(Path("cluster.yml"), loads(text, env={"SHARDWRIGHT_PASSWORD": CANARY})[0])
-
-
-def writes(there: ApiServer) -> list[str]:
-    return [asked for asked in there.asked if not asked.startswith("GET") and not re.search("leases|reviews", asked)]
 
 
 def test_a_cluster_that_serves_is_removed_only_with_consent(tmp_path: Path) -> None:

@@ -10,8 +10,8 @@ import pytest
 from tests.kit.backups.written_sets import THIRDS, write_set
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.kubernetes.api_server import ApiServer, api_server
-from tests.unit.kubernetes.test_clusters import environment, writes
-from tests.unit.sentinel.test_key_watch import primary
+from tests.kit.simulation.observed_copies import primary
+from tests.unit.kubernetes.deployments import environment, writes
 
 from shardwright.app import run_record
 from shardwright.app.backup.known_places import known_places, note_place

@@ -4,7 +4,7 @@ import subprocess
 from dataclasses import replace
 
 import pytest
-from tests.unit.kubernetes.test_clusters import POD, environment
+from tests.unit.kubernetes.deployments import POD, environment
 
 from shardwright.platforms.kubernetes.control.storage.volumes import changed_claims, larger_claims
 from shardwright.platforms.kubernetes.disk_pod import disk_set

@@ -4,7 +4,7 @@ import re
 
 import pytest
 from tests.unit.report.printed_texts import Text, commands, texts_by_module
-from tests.unit.report.test_hints import PROSE, refusal
+from tests.unit.report.typed_commands import PROSE, refusal
 
 from shardwright.errors import Problem, SpecError
 from shardwright.frontends.cli import main

@@ -6,11 +6,11 @@ import re
 import subprocess
 import sys
 from functools import cache
-from itertools import takewhile
 
 import click
 import pytest
-from tests.unit.report.printed_texts import ROOT, Text, commands, texts
+from tests.unit.report.printed_texts import ROOT, commands, texts
+from tests.unit.report.typed_commands import PROSE, refusal
 
 from shardwright.app.options.run_options import CONSENTS
 from shardwright.app.options.table import OPTIONS
@@ -20,28 +20,6 @@ from shardwright.frontends.cli import main
 from shardwright.report.codes import catalogue
 from shardwright.spec.load import loads
 
-PROSE = {
-    "X",
-    "again",
-    "asks",
-    "becomes",
-    "began",
-    "can't",
-    "begins",
-    "creates",
-    "decides",
-    "does",
-    "has",
-    "knows",
-    "made",
-    "may",
-    "needs",
-    "output",
-    "supports",
-    "switch",
-    "writes",
-}
-"""What follows the program's name where a sentence is about it."""
 FOREIGN = {
     "--from-file",
     "--memkeys",  # redis-cli
@@ -61,30 +39,6 @@ FOREIGN = {
 }
 """Options of other programs that texts name."""
 ENV = {"SHARDWRIGHT_PASSWORD": "correct horse battery staple"}
-
-
-ARGUMENT = re.compile(r"-.*|[A-Z][A-Z:=@-]*|.*/.*")
-"""What is of a command, and not of the sentence that it stands in: an option, a placeholder, a path."""
-
-
-def refusal(command: click.Command, words: list[str], text: Text) -> str:
-    """Why a command can't be typed as the text has it, by the program's own parser; empty where it can."""
-    while isinstance(command, click.Group):
-        if not words or words[0] not in command.commands:
-            return "no such command"
-        command, words = command.commands[words[0]], words[1:]
-    if text.general:
-        words = [*takewhile(ARGUMENT.fullmatch, words)]
-    try:
-        given = command.make_context(
-            "", [*words], **main.context_settings
-        ).params  # click keeps the first names of --help
-    except (click.MissingParameter, click.BadOptionUsage, click.exceptions.NoArgsIsHelpError) as error:
-        return "" if text.general else error.format_message()
-    except click.UsageError as error:
-        return error.format_message()
-    unnamed = "environment" in given and given["environment"] in (None, "local") and not given.get("plan")
-    return "names no environment" if unnamed and not text.general else ""
 
 
 def test_commands_that_texts_name_can_be_typed() -> None:

@@ -5,30 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from tests.kit.simulation.observed_copies import HIGH, LOW, OFFSET, copy, primary
 
 from shardwright.model.plan import Hazard
 from shardwright.model.seat import Seat
-from shardwright.model.slots import SlotSet
 from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.replication.shard_copy import ShardCopy
-from shardwright.modes.sentinel.state import ServerView
-from shardwright.server.load import ServerLoad
 
-LOW, HIGH = SlotSet.parse("0-8191"), SlotSet.parse("8192-16383")
 HELD = {"repl-diskless-sync-delay": "2147483647"}
-OFFSET = 50_000
-
-
-def copy(process, role, history, keys, *, offset=OFFSET, former=("", -1), slots=LOW, settings=None, **counters):
-    """`process` is the server's letter, and a digit that changes when it restarts."""
-    load = ServerLoad({0: keys}, **counters)
-    view = ServerView(("", 0), None, False, True, offset, keys, 0, "valkey", "9", settings or {}, process, load=load)
-    seat = Seat(process[0], process[0])
-    return ShardCopy(seat, view, slots, role == "primary", role == "replica", history, offset, *former)
-
-
-def primary(process, history, keys, **more):
-    return copy(process, "primary", history, keys, **more)
 
 
 def replica(process, history, keys, **more):

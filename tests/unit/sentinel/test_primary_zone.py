@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from tests.unit.sentinel.deployments import SPEC, A, B, C, but, formed, fresh
-from tests.unit.sentinel.test_domain_losses import on
+from tests.unit.sentinel.zones import on
 
 from shardwright.model.plan import Failover, Replicate
 from shardwright.modes.sentinel.domain_losses import domain_losses
