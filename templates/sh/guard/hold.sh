@@ -113,13 +113,12 @@ prefer_held() ( # ADDRESS:PORT: makes it the first choice of the Sentinels
 
 release() {
     await_server is_due || return 0
-    preferred=''
-    ! says '^role:master' || preferred='replica-priority 1'
     names=$(printf '%s\n' "$held" | awk '{ printf " %s", $1 }')
     await_server talk "$address" "$asked" "CONFIG GET$names" || return 0
     values=$(printf '%s\n' "$held" | while read -r name value usual; do
         configured=$(setting "$name") current=$(value_of "$name")
-        [ "$current" = "$value" ] || [ "$name $current" = "$preferred" ] || continue # a deploy has set it
+        # Priority 1 is from `prefer_held`. Any other change is a deploy's.
+        [ "$current" = "$value" ] || [ "$name $current" = 'replica-priority 1' ] || continue
         printf ' %s %s' "$name" "${configured:-$usual}"
     done)
     [ -z "$values" ] || await_server talk "$address" "$asked" "CONFIG SET$values" || return 0

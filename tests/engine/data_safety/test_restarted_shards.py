@@ -217,3 +217,17 @@ def test_a_cluster_that_elects_any_replica_waits_until_it_has_synced(tmp_path, b
         assert primary.client.get("{a0}") == "new"
         primary.kill()
         wait_for(lambda: replica.client.info()["role"] == "master", "it is elected now", limit=LIMIT)
+
+
+@long_engines
+def test_a_preferred_replica_that_syncs_without_a_promotion_gets_its_own_priority(tmp_path, binary):
+    with formed(tmp_path, binary) as shard:
+        primary, preferred, _ = shard.servers
+        preferred.kill()
+        primary.client.execute_command("ACL", "SETUSER", "default", "-psync", "-sync")
+        shard.boot(preferred)
+        assert preferred.client.config_get("replica-priority") == {"replica-priority": "0"}
+        preferred.client.config_set("replica-priority", 1)
+        primary.client.execute_command("ACL", "SETUSER", "default", "+@all")
+        wait_for(lambda: preferred.client.acl_users() == ["default"], "the guard has released it", limit=LIMIT)
+        assert preferred.client.config_get("replica-priority") == {"replica-priority": "100"}

@@ -148,6 +148,8 @@ def test_a_promoted_replica_has_the_lead(machine, old_primary):
     assert saved_epoch(machine, near) == 0  # the old primary must not get the lead
     with machine.context() as context:
         mode.promote(context, heir, deposes=old_primary == "answers")
+    assert machine.at(near).config_get("replica-priority") == {"replica-priority": "100"}
+    assert watch_of(machine, near)["down-after-milliseconds"] == 2000
     if old_primary == "silent":  # a run may end here
         assert saved_epoch(machine, near) >= EARLIER_EPOCH + 1_000_000
     assert raise_epochs(machine, heir) == PROMISE

@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from shardwright.interrupts import postponed
 from shardwright.model.plan import Phase, Promote, Replicate, Until
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence, refusal_of
 from shardwright.modes.phase_frame import timed_out
+from shardwright.modes.replication.held_servers import COPY_DELAY, is_held, is_unsynced
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import fail_over, set_option
 from shardwright.modes.sentinel.control.carry_out import PhaseRunner
 from shardwright.modes.sentinel.control.observe import TIMEOUT, observe
-from shardwright.modes.sentinel.parsing import parse_watch, sentinel_questions
+from shardwright.modes.sentinel.parsing import parse_server, parse_watch, sentinel_questions, server_questions
 from shardwright.modes.sentinel.plan import LIMIT
 from shardwright.modes.sentinel.rejoin import rejoin_phases
 from shardwright.modes.sentinel.state import Address, State, Watch
@@ -41,12 +43,7 @@ def promote(topology: Topology, context: RunContext, seat: Seat, *, deposes: boo
     if not deposes and any(other.primary is None for other in state.staying.values()):
         return
     if state.at(view.primary) is None and state.watches:
-        sentinel, watch = next(iter(state.watches.items()))
-        usual = dict(topology.settings)[PRIORITY]
-        with (
-            _accepting_old_links(sentinel, watch, topology.primary_name, context.transport),
-            _preferring(seat, view.settings.get(PRIORITY, usual), usual, context.transport),
-        ):
+        with _preferring(seat, topology, context.transport):
             _force_failover(topology, context, seat, state)
         return
     runner = PhaseRunner(topology, context, RestartNeeds(), whole=False)
@@ -63,34 +60,52 @@ def rejoin(topology: Topology, context: RunContext) -> None:
         runner.carry_out(phase, state)
 
 
-@contextmanager
-def _accepting_old_links(sentinel: Seat, watch: Watch, name: str, transport: Transport) -> Iterator[None]:
-    """In a forced failover, Valkey 9 takes no replica whose link has been down for ten times `down-after-milliseconds`.
+def _request_failover(sentinel: Seat, watch: Watch, usual: int, name: str, context: RunContext) -> str:
+    """Returns the refusal, if any. `usual` is the Sentinel's `down-after-milliseconds`.
 
-    So raise that time for a moment. If the run is killed, the next deploy sets it back.
+    In a forced failover, Valkey 9 takes no replica whose link has been down for ten times that. So raise it, but only until
+    the Sentinel has chosen: if a killed run left it, this Sentinel would be late to vote after the next crash.
     """
-    usual, silence = (number(watch.options, option) for option in (_DOWN_AFTER, "last-ok-ping-reply"))
+    transport = context.transport
+    raised = usual + number(watch.options, "last-ok-ping-reply") // 5
 
-    def set_to(milliseconds: int) -> None:
-        transport.ask({sentinel: (set_option(name, _DOWN_AFTER, milliseconds),)}, timeout=TIMEOUT)
+    def is_choosing() -> bool:
+        now = _watch_of(sentinel, name, transport)
+        return now is not None and now.options.get("failover-state") in ("wait_start", "select_slave")
 
-    set_to(usual + silence // 5)
-    try:
-        yield
-    finally:
-        set_to(usual)
+    with postponed(2 * TIMEOUT):
+        try:
+            commands = (set_option(name, _DOWN_AFTER, raised), fail_over(name))
+            answer = transport.ask({sentinel: commands}, timeout=TIMEOUT)[sentinel]
+            refusal = refusal_of(answer if isinstance(answer, Silence) else answer[1:])
+            if not refusal:
+                Wait(context.clock, TIMEOUT, pause=0.05).still_missing(is_choosing)
+            return refusal
+        finally:
+            transport.ask({sentinel: (set_option(name, _DOWN_AFTER, usual),)}, timeout=TIMEOUT)
 
 
 @contextmanager
-def _preferring(seat: Seat, before: str, usual: str, transport: Transport) -> Iterator[None]:
+def _preferring(seat: Seat, topology: Topology, transport: Transport) -> Iterator[None]:
     """Make this replica the first choice of the Sentinels. After a restart, its guard keeps them from choosing it."""
     transport.ask({seat: (config_set(PRIORITY, PREFERRED),)}, timeout=TIMEOUT)
-    priority = before  # unless it is promoted
     try:
         yield
-        priority = usual
     finally:
+        # It may have synced meanwhile, or the Sentinel may have chosen another one. So only its state now counts.
+        priority = "0" if _is_held_replica(seat, transport) else dict(topology.settings)[PRIORITY]
         transport.ask({seat: (config_set(PRIORITY, priority),)}, timeout=TIMEOUT)
+
+
+def _is_held_replica(seat: Seat, transport: Transport) -> bool:
+    # A Sentinel closes the connections of a server that it promotes, so the first answer may be lost.
+    for _ in range(2):
+        answer = transport.ask({seat: server_questions([COPY_DELAY])}, timeout=TIMEOUT)[seat]
+        if not isinstance(answer, Silence):
+            with suppress(Unreadable):
+                view = parse_server(("", 0), answer)
+                return not view.primary_link_up and (is_held(view) or is_unsynced(view))
+    return True
 
 
 def _is_ready_for(replica: Address, watch: Watch) -> bool:
@@ -106,6 +121,7 @@ def _force_failover(topology: Topology, context: RunContext, seat: Seat, state: 
     """
     phase = Phase("promote a replica", (Promote(seat),), Until.DETACHED, LIMIT)
     sentinel, former, name = next(iter(state.watches)), state.servers[seat].primary, topology.primary_name
+    down_after = number(state.watches[sentinel].options, _DOWN_AFTER)
     with context.frame.running(phase, str(seat), stepwise=True) as progress:
         done = context.record.begin(phase)
         refusal = ""
@@ -115,8 +131,7 @@ def _force_failover(topology: Topology, context: RunContext, seat: Seat, state: 
                 return
             # No look follows the last one, so that one asks for nothing.
             if watch is not None and _is_ready_for(state.servers[seat].at, watch) and waited < phase.limit:
-                answers = context.transport.ask({sentinel: (fail_over(name),)}, timeout=TIMEOUT)
-                refusal = refusal_of(answers[sentinel])
+                refusal = _request_failover(sentinel, watch, down_after, name, context)
                 if not refusal:
                     done.update(phase.steps)
             progress.tell(refusal or f"{seat} is not the primary yet")
