@@ -24,7 +24,7 @@ from shardwright.model.security_steps import (
     SetUsers,
     UsePassword,
 )
-from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, StopMonitoring, TellPassword
+from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.slot_steps import CancelImport, CloseSlot, FinishSlot, MigrateSlots, NameOwner
 from shardwright.model.slots import SlotSet
 
@@ -293,6 +293,7 @@ Step = (
     | LoadCertificate
     | ChangeTls
     | Monitor
+    | EndFailover
     | ForgetLost
     | TellPassword
     | StopMonitoring

@@ -56,3 +56,14 @@ class Detach:
 
     def __str__(self) -> str:
         return f"detach {self.node}"
+
+
+@dataclass(frozen=True, slots=True)
+class EndFailover:
+    """End the pause that an interrupted failover has left on the server `node`, and give `users` their usual rules."""
+
+    node: Seat
+    users: tuple[tuple[str, str], ...]
+
+    def __str__(self) -> str:
+        return f"end the interrupted failover on {self.node}"

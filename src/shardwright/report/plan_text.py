@@ -168,6 +168,7 @@ def _kind(step: Step) -> str:
         "RetirePassword": "refuse the old password",
         "LoadCertificate": "load the new certificate",
         "Monitor": "watch the primary",
+        "EndFailover": "end interrupted failovers",
         "ForgetLost": "forget lost ones",
         "TellPassword": "use the new password",
         "StopMonitoring": "stop watching",

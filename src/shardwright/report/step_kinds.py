@@ -35,6 +35,7 @@ KINDS: Mapping[type[plan.Step], str] = {
     security_steps.LoadCertificate: "LoadCertificate",
     security_steps.ChangeTls: "ChangeTls",
     sentinel_steps.Monitor: "Monitor",
+    sentinel_steps.EndFailover: "EndFailover",
     sentinel_steps.ForgetLost: "ForgetLost",
     sentinel_steps.TellPassword: "TellPassword",
     sentinel_steps.StopMonitoring: "StopMonitoring",

@@ -13,6 +13,7 @@ from shardwright.engines.acl_roles import grants, is_selector, split_rules
 from shardwright.model.auth_state import DEFAULT
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command, Reply
+from shardwright.server.greeting_ban import is_banned, without_ban
 from shardwright.spec.model import UserSpec
 
 ASKED: tuple[Command, ...] = (("ACL", "LIST"), ("CONFIG", "GET", "masteruser", "masterauth", "protected-mode"))
@@ -29,6 +30,7 @@ class User:
     """One line of ACL LIST.
 
     `open`: the user can log in with any password. `rules`: what the user may do, as the server words it.
+    `banned`: the user has a `greeting_ban`. It is left out of `rules`, so that nobody copies it or ends it early.
     """
 
     name: str
@@ -36,6 +38,7 @@ class User:
     open: bool
     rules: str
     hashes: frozenset[str] = field(default=frozenset(), repr=False)
+    banned: bool = False
 
     @property
     def administers(self) -> bool:
@@ -129,4 +132,5 @@ def _user(line: str) -> User:
     """``user NAME on|off [nopass] [sanitize-payload] #HASH ... ~KEYS &CHANNELS +COMMANDS``."""
     _, name, *words = line.split(" ")
     rules = " ".join(w for w in words if w[:1] != "#" and w not in {"on", "off", "nopass", "sanitize-payload"})
-    return User(name, "on" in words, "nopass" in words, rules, frozenset(w[1:] for w in words if w[:1] == "#"))
+    hashes = frozenset(w[1:] for w in words if w[:1] == "#")
+    return User(name, "on" in words, "nopass" in words, without_ban(rules), hashes, is_banned(rules))

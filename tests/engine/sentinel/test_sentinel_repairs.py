@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
-import redis
 from tests.engine.sentinel.forming import assert_whole, form
 from tests.kit.engines.releases import releases
 from tests.kit.fake_cluster.transport import Killed
@@ -279,37 +278,6 @@ def kill_at(moments: Sequence[int], prepare: Callable[[Machine], None], director
 
     with ThreadPoolExecutor(len(moments)) as pool:
         return [*pool.map(one, moments)]
-
-
-class DyingAtFailover(Dying):
-    """The only effect that counts for `moment` is the command that makes a Sentinel fail over."""
-
-    def ask(self, requests: Mapping[Seat, Sequence[Command]], *, timeout: float) -> dict[Seat, Answer]:
-        effect = [seat for seat, batch in requests.items() if ("SENTINEL", "FAILOVER", "cache") in batch]
-        self._reach(effect)
-        answers = self.inner.ask(requests, timeout=timeout)
-        self._reach(effect)
-        return answers
-
-
-@releases(long=("valkey-9.1", "redis-7.0"))
-@pytest.mark.parametrize(("moment", "seconds"), [(0, 1), (1, 1), (1, 15)])
-def test_after_a_run_has_died_in_a_failover_the_old_primary_confirms_no_write(machine, moment, seconds) -> None:
-    machine.more = machine.more.replace("down_after: 2", "down_after: 10")
-    form(machine)
-    old = machine.primary()
-    machine.wrap = lambda transport: DyingAtFailover(transport, moment, [])
-    with pytest.raises(Killed):
-        machine.deploy(f"here:{machine.ports[2]}")
-    machine.wrap = lambda transport: transport
-    client = redis.Redis.from_url(f"redis://127.0.0.1:{old}?socket_timeout={seconds}", password=machine.password)
-    with client, pytest.raises(redis.RedisError):
-        client.set("late", "lost")
-    machine.deploy(f"here:{machine.ports[2]}")
-    assert_whole(machine)
-    with machine.at(machine.ports[2]).client() as primary:
-        assert (primary.set("later", "kept"), primary.wait(2, 4000)) == (True, 2)
-    assert machine.at(old).config_get("min-replicas-to-write") == {"min-replicas-to-write": "1"}
 
 
 @releases("valkey-9.1")

@@ -21,6 +21,7 @@ from shardwright.model.plan import Configure, Failover, Plan, Restart, Step
 from shardwright.model.price import Price
 from shardwright.model.process import seat_name
 from shardwright.model.seat import Seat
+from shardwright.model.sentinel_steps import EndFailover
 from shardwright.model.start_state import StartState
 from shardwright.model.takeover import OldFiles
 from shardwright.model.wording import count, listed
@@ -107,7 +108,7 @@ def _plan(session: Session, context: RunContext) -> _Planned:
 def _belongs_to_restart(step: Step) -> bool:
     if isinstance(step, Configure):
         return step.setting in _LENT
-    return isinstance(step, Failover) or (isinstance(step, Restart) and not step.takes_over)
+    return isinstance(step, Failover | EndFailover) or (isinstance(step, Restart) and not step.takes_over)
 
 
 def _with_reason(start: StartState) -> StartState:

@@ -11,10 +11,9 @@ from fnmatch import fnmatchcase
 
 from shardwright.engines.acl_roles import Role, allowed
 from shardwright.model.report import Finding, Severity
+from shardwright.server.greeting_ban import HELLO
 from shardwright.spec.model import Security, UserSpec
 
-HELLO = "__sentinel__:hello"
-"""The channel on servers through which Sentinels tell each other the current primary."""
 _CHANGE_FUNCTIONS = frozenset({"function|delete", "function|flush", "function|load", "function|restore"})
 
 

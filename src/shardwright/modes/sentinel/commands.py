@@ -8,7 +8,7 @@ from shardwright.model.login import Login
 from shardwright.model.plan import Configure, ForceFullResync, Promote, Replicate, Step
 from shardwright.model.seat import Seat
 from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
-from shardwright.model.sentinel_steps import Detach, ForgetLost, Monitor, StopMonitoring, TellPassword
+from shardwright.model.sentinel_steps import Detach, EndFailover, ForgetLost, Monitor, StopMonitoring, TellPassword
 from shardwright.model.wire import Command
 from shardwright.modes.sentinel.forget_lost import RELEASED
 from shardwright.modes.sentinel.sentinel_users import sentinel_login, sentinel_security
@@ -16,6 +16,7 @@ from shardwright.modes.sentinel.topology import ANNOUNCED_IP, PRIORITY, Topology
 from shardwright.ports import Addresses
 from shardwright.server import users
 from shardwright.server.commands import RELEASE_WRITES, RESET_STATISTICS, config_set, config_set_all, hold_writes
+from shardwright.server.greeting_ban import lift_ban
 from shardwright.server.logins import admit_commands
 from shardwright.server.temporary_settings import configure_commands
 from shardwright.spec.model import Security
@@ -69,6 +70,8 @@ def commands(step: Step, topology: Topology, addresses: Addresses, login: Login 
             return watch, ("SENTINEL", "SET", name, *words, *options)
         case Configure(node=node, setting=option, value=value):
             return (set_option(name, option, value),) if node in topology.sentinels else configure_commands(step)
+        case EndFailover(users=banned):
+            return RELEASE_WRITES, *(lift_ban(user, rules) for user, rules in banned)
         case ForgetLost():
             return (("SENTINEL", "RESET", name),)
         case StopMonitoring():

@@ -6,9 +6,10 @@ import re
 from collections.abc import Mapping, Sequence
 
 from shardwright.model.wire import Command, Reply, ReplyError
-from shardwright.modes.security.wide_rights import HELLO
 from shardwright.modes.sentinel.state import Address, Known, SentinelView, ServerView, Watch
 from shardwright.server import load
+from shardwright.server.accounts import User, users_of
+from shardwright.server.greeting_ban import HELLO
 from shardwright.server.limits import disk_failures
 from shardwright.server.replies import (
     Unreadable,
@@ -31,6 +32,7 @@ _WELL = frozenset({"master", "slave", "sentinel"})
 """Flags that only name a role. All other flags mean trouble, or a failover."""
 _ANSWERING = _WELL | {"master_down", "promoted", "reconf_sent", "reconf_inprog", "reconf_done"}
 """Flags of a server or Sentinel that answers."""
+LIST_USERS: Command = ("ACL", "LIST")
 COUNT_WATCHERS: Command = ("PUBSUB", "NUMSUB", HELLO)
 """May follow `server_questions`. Each Sentinel subscribes to this channel on the servers that it watches."""
 
@@ -94,6 +96,11 @@ def parse_server(at: Address, replies: Sequence[Reply]) -> ServerView:
         links=frozenset((link[1], int(link[2])) for link in map(_LINK.match, info.values()) if link),
         watchers=_watchers(replies[2:]),
     )
+
+
+def parse_users(reply: Reply) -> dict[str, User]:
+    """The users in the reply to `LIST_USERS`; none if the server has refused it."""
+    return users_of(line for line in reply if isinstance(line, bytes)) if isinstance(reply, list) else {}
 
 
 def _watchers(replies: Sequence[Reply]) -> int:

@@ -44,6 +44,7 @@ from shardwright.modes.sentinel.leaving import leaving_phases
 from shardwright.modes.sentinel.rolling_restart import keeps_its_role, rolling_restart
 from shardwright.modes.sentinel.standalone import promotion_hazards, refuse_watched
 from shardwright.modes.sentinel.state import State, awaits_release, busy, outvoted
+from shardwright.modes.sentinel.switchover import cleanup_phase
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.sentinel.vanished_servers import vanished_hazards
 from shardwright.modes.settings.leftovers import lost_defaults
@@ -90,6 +91,7 @@ def plan(topology: Topology, state: State) -> Plan:
     phases = (
         *_repairs(state, primary, wrong),
         Phase("copy the primary", copying, Until.REPLICATING, COPY_LIMIT),
+        cleanup_phase(state, primary),
         Phase("release new replicas", tuple(_releases(topology, state, replicas)), Until.REPLICATING, LIMIT),
         *early,
         Phase("set the Sentinels", tuple(_options(topology, state)), Until.CONFIGURED, LIMIT),

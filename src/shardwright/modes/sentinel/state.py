@@ -41,6 +41,7 @@ class ServerView:
         saved: when it wrote that snapshot, or started; seconds since 1970.
         links: the addresses of the replicas that it lists. One whose host has died stays until ``repl-timeout``.
         watchers: how many Sentinels are connected to it. Only a standalone server is asked for that.
+        banned: the users that have the `greeting_ban` of a planned failover, with their usual rules.
         product, version, settings, run_id, pid, syncing, aof_enabled, failing, load, modules: see `ObservedServer`.
     """
 
@@ -69,6 +70,7 @@ class ServerView:
     links: frozenset[Address] = frozenset()
     watchers: int = 0
     modules: tuple[ModuleState, ...] | None = ()
+    banned: tuple[tuple[str, str], ...] = ()
 
     def contains(self, other: ServerView) -> bool:
         """Whether this server is known to have every write that `other` has. Deletes are writes, too.
@@ -313,6 +315,14 @@ def second_primary(state: State) -> str:
     """The first server that is a primary beside the one that the Sentinels name, as text; empty if there is none."""
     others = [seat for seat, view in state.staying.items() if view.primary is None and seat != state.primary]
     return f"{others[0]} is not a replica of {state.primary} yet" if others and state.primary is not None else ""
+
+
+def undemoted(state: State) -> str:
+    """The old primary of an interrupted failover, while it is no replica yet. As text; empty if there is none."""
+    for seat, view in state.servers.items():
+        if view.banned and view.primary is None and state.primary not in (None, seat):
+            return f"that the Sentinels make {seat} a replica of {state.primary}"
+    return ""
 
 
 def loading(state: State) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Collection
 
 from shardwright.model.plan import Configure, Failover, Phase, Until
 from shardwright.model.seat import Seat
+from shardwright.model.sentinel_steps import EndFailover
 from shardwright.modes.replication.hand_over import Candidate, successor
 from shardwright.modes.sentinel.state import State
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
@@ -71,6 +72,17 @@ def switchover_phases(topology: Topology, state: State, primary: Seat, heir: Sea
         Phase("fail over", (Failover(heir, primary),), Until.FAILED_OVER, _limit(topology)),
         Phase("settle", (Configure(heir, PRIORITY, usual),), Until.CONFIGURED, SETTLE_LIMIT),
     )
+
+
+def cleanup_phase(state: State, primary: Seat) -> Phase:
+    """End what interrupted failovers have left. The servers that stay must follow `primary` before this phase."""
+    steps = []
+    for seat, view in state.servers.items():
+        # Without its pause, a second primary would acknowledge the writes that wait.
+        is_second_primary = seat.leaving and view.primary is None and seat != primary
+        if view.banned and not is_second_primary:
+            steps.append(EndFailover(seat, view.banned))
+    return Phase("end the failover", tuple(steps), Until.DETACHED, SETTLE_LIMIT)
 
 
 def _limit(topology: Topology) -> float:

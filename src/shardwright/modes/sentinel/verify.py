@@ -67,6 +67,16 @@ def _with_sentinels(topology: Topology, state: State) -> Iterator[Finding]:
     yield from _survival(topology)
     yield from _sites(topology, state)
     yield from _one_replica(topology)
+    yield from _greeting_bans(state)
+
+
+def _greeting_bans(state: State) -> Iterator[Finding]:
+    """Only a warning: Sentinels also greet each other directly, and through the other servers."""
+    for seat, view in state.servers.items():
+        for user, _ in view.banned:
+            text = f"{seat} refuses the greetings of Sentinels (user {user}): a failover sets that for a while"
+            hint = f"if that run has ended,  {DEPLOY}  undoes it"
+            yield Finding("setting-temporary", Severity.WARNING, str(seat), text, hint)
 
 
 def _silent(state: State) -> Iterator[Finding]:

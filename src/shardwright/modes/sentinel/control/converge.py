@@ -40,6 +40,7 @@ from shardwright.modes.sentinel.state import (
     incomplete,
     loading,
     second_primary,
+    undemoted,
     unlinked,
     unreleased,
     unsettled,
@@ -185,6 +186,8 @@ def await_attached(topology: Topology, state: State, context: RunContext) -> Sta
 
     If they don't attach the old primary, for example because it is cut off, the plan asks before it does that.
     """
+    if undemoted(state):
+        state = _wait("answers", lambda state: (undemoted(state), ATTACH_LIMIT), topology, context)[0]
     if HazardKind.DISCARDS_WRITES in context.allowed or not left_to_sentinels(topology, state):
         return state
     limit = int(dict(topology.options)["failover-timeout"]) / 1000 + ATTACH_LIMIT

@@ -7,20 +7,26 @@ old primary a replica and closes its client connections.
 Left alone, the leading Sentinel would notice the promotion up to a second later, and list the old primary for another second
 for each replica. So `send_failover` tells the replicas and the Sentinels itself.
 
-Valkey's ``COORDINATED`` failover is not used. It demotes the primary while clients are connected, so they get
-``UNBLOCKED`` and ``READONLY``. Workers such as Celery's end on these errors, but survive a closed connection.
+The run may die at any point. Before ``SENTINEL FAILOVER``, the pause just ends. After it, the Sentinels do all the rest, and
+demote the old primary before its pause ends. For that, the pause must not block them: see `server.greeting_ban`.
+
+The servers' ``FAILOVER`` is not used, nor Valkey's ``COORDINATED`` one. They demote the primary while clients still come
+to it, and a replica answers ``READONLY`` even during a pause. Workers such as Celery's end on that, but survive a closed
+connection.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from shardwright.interrupts import postponed
 from shardwright.model.plan import Failover
 from shardwright.model.progress import Moment, ProgressEvent
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Answer, Command, ReplyError, Silence
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.sentinel.commands import SAVE_SETTINGS, fail_over, follow, shorten_pause, step_down
+from shardwright.modes.sentinel.control.ban_greetings import GreetingBan
 from shardwright.modes.sentinel.control.greetings import Greetings
 from shardwright.modes.sentinel.control.job_fetches import has_workers, pause_between_fetches
 from shardwright.modes.sentinel.state import State
@@ -28,14 +34,19 @@ from shardwright.modes.sentinel.switchover import leading_sentinel
 from shardwright.modes.sentinel.topology import Topology
 from shardwright.server.commands import RELEASE_WRITES, config_set, hold_writes
 from shardwright.server.replies import Unreadable, number, parse_fields, parse_settings, text_of
+from shardwright.server.temporary_settings import RARE_PINGS, WRITES_WAIT
 from shardwright.waiting import Wait
 
 TIMEOUT = 2.0
 """Time limit in seconds for one answer."""
 HELD = 4 * TIMEOUT
-"""Length of one write pause in seconds. It lasts until the next renewal, even if three requests are slow."""
-FENCED = 600
-"""Length of the pause once a replica may be promoted. If this run dies then, the old primary must accept no write."""
+"""Seconds of a pause while no replica can be promoted yet."""
+DEMOTION = 15.0
+"""Seconds that Sentinels need from the command until they demote the old primary, at their second look at it."""
+FENCED = 25
+"""Length of the pause once a replica may be promoted. It outlasts `CATCH_UP` and `DEMOTION`."""
+FENCED_WITHOUT_BAN = 600
+"""The same if the pause blocks the Sentinels. If this run dies, only another one can demote the old primary in time."""
 CATCH_UP = 5.0
 """Time limit in seconds for the next primary to receive the missing writes, while clients wait."""
 NEWS_LIMIT = 2.0
@@ -44,10 +55,9 @@ PROXY_CHECKS = 3.0
 """Seconds in which a proxy notices the new primary. This run can't ask those in pods or on loopback."""
 PROXY_LIMIT = 6.0
 """Seconds to wait for a proxy that still leads to the old primary."""
-WHILE_PAUSED = {"repl-ping-replica-period": "3600", "min-replicas-to-write": "0"}
+WHILE_PAUSED = dict((RARE_PINGS.pair, WRITES_WAIT.pair))
 """Settings of the old primary. A ping that the new one has not got would cost all others a full copy. And when its
 replicas leave, writes must keep waiting instead of failing with ``NOREPLICAS``."""
-_PAUSE = hold_writes(round(HELD * 1000))
 REPLICATION: Command = ("INFO", "replication")
 
 
@@ -56,57 +66,105 @@ def send_failover(step: Failover, topology: Topology, state: State, context: Run
 
     Returns when the new primary accepts writes.
     """
-    sentinel = leading_sentinel(topology)
+    ban = GreetingBan(step.primary, context)
+    usual_settings = _usual_settings(step.primary, context)
+    restore = [config_set(name, value) for name, value in usual_settings.items()]
     named = _named_primaries(topology.sentinels, topology, context)
     greetings = Greetings(state.watches, topology.primary_name, context.transport)
-    spares_workers = has_workers(step.primary, context)
-    usual_settings = _usual_settings(step.primary, context)
-    begun = promoted = False
-    try:
-        if spares_workers and not pause_between_fetches(step.primary, _PAUSE, context):
-            detail = "workers pop jobs without a break: Celery can lose those that it is fetching"
-            context.progress(ProgressEvent(Moment.WAITING, "fail over", detail))
-        started = context.clock.now()
-        paused = _pause(step.primary, context)
-        if refused := paused.detail if isinstance(paused, Silence) else _failure(paused):
-            return f"{step.primary} did not pause writes: {refused}"
-        wanted = _offset(step.primary, "master_repl_offset", context)
-        if not wanted or not _await(
-            lambda: _offset(step.node, "slave_repl_offset", context) >= wanted, CATCH_UP, step, context
-        ):
-            return f"{step.node} did not catch up with {step.primary} within {CATCH_UP:.0f} s"
-        settings = [config_set(name, WHILE_PAUSED[name]) for name in usual_settings]
-        context.transport.ask({step.primary: (hold_writes(FENCED * 1000), *settings)}, timeout=TIMEOUT)
-        begun = True
-        if refused := _failure(_ask(sentinel, fail_over(topology.primary_name), context)):
-            begun = False
-            return refused
-        limit = int(dict(topology.options)["failover-timeout"]) / 1000 + TIMEOUT
-        if not _await(lambda: _role(step.node, context) == "master", limit, step, context):
-            return f"{step.node} did not become the primary within {limit:.0f} s"
-        promoted = True
-        _attach_replicas(step, state, context)
-        # The failover itself usually has the next epoch, and its leader takes only a higher one.
-        epoch = 2 + max(watch.epoch for watch in state.watches.values())
-        greetings.send(epoch, state.servers[step.node].at, epoch)
-        _await(
-            lambda: named.isdisjoint(_named_primaries(topology.sentinels, topology, context)), NEWS_LIMIT, step, context
-        )
-        if topology.proxied:
-            _await_proxies(step, topology, state, context)
-        detail = f"writes waited for {context.clock.now() - started:.1f} s"
-        context.progress(ProgressEvent(Moment.WAITING, "fail over", detail))
-        return ""
-    finally:
-        restore = [config_set(name, value) for name, value in usual_settings.items()]
-        # After an interruption, the Sentinel goes on.
-        if promoted or (begun and _await(lambda: _role(step.node, context) == "master", TIMEOUT, step, context)):
-            ending = [*step_down(step.node, context.transport), *restore, SAVE_SETTINGS]
-        elif begun:
-            ending = [*restore, *shorten_pause(round(HELD * 1000))]
-        else:
-            ending = [*restore, RELEASE_WRITES]
-        _insist(step.primary, ending, context)
+    release = [*restore, RELEASE_WRITES, *ban.lifting()]
+    with postponed(DEMOTION):
+        ending = release
+        try:
+            fence = FENCED if ban.impose() else FENCED_WITHOUT_BAN
+            if ban.silence:
+                return f"{step.primary} did not answer: {ban.silence}"
+            if fence != FENCED:
+                _tell(f"{step.primary} can't refuse the greetings of Sentinels: do not kill this run now", context)
+            _spare_workers(step.primary, context)
+            started = context.clock.now()
+            if failure := _pause_until_caught_up(step, fence, usual_settings, context):
+                return failure
+
+            # From here on, a replica may be promoted. While that is in doubt, the pause and the ban must stay.
+            ending = restore
+            answer = _ask(leading_sentinel(topology), fail_over(topology.primary_name), context)
+            if refused := _failure(answer):
+                if not refused.startswith("INPROG"):
+                    ending = release
+                return refused
+            limit = TIMEOUT
+            if not isinstance(answer, Silence):  # clients must not wait that long for a command that may be lost
+                limit += int(dict(topology.options)["failover-timeout"]) / 1000
+            if failure := _await_promotion(step, limit, context):
+                if _role(step.primary, context) == "slave" or _has_given_up(named, topology, context):
+                    ending = release
+                else:
+                    ending = [*restore, *shorten_pause(FENCED * 1000)]
+                return failure
+
+            ending = [*step_down(step.node, context.transport), *restore, *ban.lifting(), SAVE_SETTINGS]
+            _attach_replicas(step, state, context)
+            # The failover itself usually has the next epoch, and its leader takes only a higher one.
+            epoch = 2 + max(watch.epoch for watch in state.watches.values())
+            greetings.send(epoch, state.servers[step.node].at, epoch)
+            _await_sentinels(step, named, topology, context)
+            if topology.proxied:
+                _await_proxies(step, topology, state, context)
+            _tell(f"writes waited for {context.clock.now() - started:.1f} s", context)
+            return ""
+        finally:
+            if ending:
+                _insist(step.primary, ending, context)
+
+
+def _spare_workers(primary: Seat, context: RunContext) -> None:
+    if has_workers(primary, context) and not pause_between_fetches(primary, hold_writes(round(HELD * 1000)), context):
+        _tell("workers pop jobs without a break: Celery can lose those that it is fetching", context)
+
+
+def _pause_until_caught_up(step: Failover, seconds: int, settings: Iterable[str], context: RunContext) -> str:
+    """Pause writes, and change these of the settings `WHILE_PAUSED`. Returns why the failover can't begin, if so."""
+    last_start = context.clock.now() + seconds - DEMOTION
+    commands = (hold_writes(seconds * 1000), *(config_set(name, WHILE_PAUSED[name]) for name in settings))
+    answer = context.transport.ask({step.primary: commands}, timeout=TIMEOUT)[step.primary]
+    if refused := answer.detail if isinstance(answer, Silence) else _failure(answer):
+        return f"{step.primary} did not pause writes: {refused}"
+    wanted = _offset(step.primary, "master_repl_offset", context)
+
+    def has_caught_up() -> bool:
+        return _offset(step.node, "slave_repl_offset", context) >= wanted
+
+    # If this process has stalled, the rest of the pause may be too short for the Sentinels.
+    if not wanted or not _await(has_caught_up, CATCH_UP, step, context) or context.clock.now() > last_start:
+        return f"{step.node} did not catch up with {step.primary} within {CATCH_UP:.0f} s"
+    return ""
+
+
+def _await_promotion(step: Failover, limit: float, context: RunContext) -> str:
+    """Returns why `step.node` is not known to be the primary; empty if it is."""
+    for waited in Wait(context.clock, limit, pause=0.01):
+        if _role(step.node, context) == "master":
+            return ""
+        # The Sentinels may have chosen another replica. Paused, the old primary would not apply its writes.
+        if waited > TIMEOUT and _role(step.primary, context) == "slave":
+            return f"the Sentinels have replaced {step.primary}, but {step.node} does not answer as the primary"
+        _pause(step.primary, context)
+    return f"{step.node} did not become the primary within {limit:.0f} s"
+
+
+def _has_given_up(named: set[tuple[str, str]], topology: Topology, context: RunContext) -> bool:
+    """Whether the leading Sentinel runs no failover, and still has the primary that was `named` before."""
+    answer = _ask(leading_sentinel(topology), ("SENTINEL", "MASTER", topology.primary_name), context)
+    watch = {} if isinstance(answer, Silence) else parse_settings(answer[0])
+    return watch.get("flags") == "master" and (watch["ip"], watch["port"]) in named
+
+
+def _await_sentinels(step: Failover, named: set[tuple[str, str]], topology: Topology, context: RunContext) -> None:
+    _await(lambda: named.isdisjoint(_named_primaries(topology.sentinels, topology, context)), NEWS_LIMIT, step, context)
+
+
+def _tell(detail: str, context: RunContext) -> None:
+    context.progress(ProgressEvent(Moment.WAITING, "fail over", detail))
 
 
 def _attach_replicas(step: Failover, state: State, context: RunContext) -> None:
@@ -172,7 +230,7 @@ def _await(done: Callable[[], bool], limit: float, step: Failover, context: RunC
 
 
 def _pause(primary: Seat, context: RunContext) -> Answer:
-    return _ask(primary, _PAUSE, context)
+    return _ask(primary, hold_writes(FENCED * 1000), context)
 
 
 def _ask(seat: Seat, command: Command, context: RunContext) -> Answer:

@@ -23,8 +23,8 @@ from shardwright.modes.sentinel.control.converge import await_failover_end, awai
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.observed_copies import observed_copies
 from shardwright.modes.sentinel.plan import refuse_silent
-from shardwright.modes.sentinel.state import incomplete, unsettled
-from shardwright.modes.sentinel.switchover import PREFERRED, SETTLE_LIMIT, switchover_phases
+from shardwright.modes.sentinel.state import incomplete, undemoted, unsettled
+from shardwright.modes.sentinel.switchover import PREFERRED, SETTLE_LIMIT, cleanup_phase, switchover_phases
 from shardwright.modes.sentinel.topology import PRIORITY, Topology
 from shardwright.modes.settings.control.module_data import refuse_module_removal
 from shardwright.modes.settings.control.read_restart_needs import RestartNeeds
@@ -55,6 +55,10 @@ class SentinelMaintenance:
         if preferred and usual != PREFERRED:
             steps = tuple(Configure(seat, PRIORITY, usual) for seat in preferred)
             self._carry_out(Phase("settle", steps, Until.CONFIGURED, SETTLE_LIMIT))
+        if self._state.primary is not None and not undemoted(self._state):
+            cleanup = cleanup_phase(self._state, self._state.primary)
+            if cleanup.steps:
+                self._carry_out(cleanup)
         await_proxies(topology, self._state, self._context)
         return self._groups()
 

@@ -11,8 +11,10 @@ from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.leaving import without_departed
 from shardwright.modes.sentinel.parsing import (
     COUNT_WATCHERS,
+    LIST_USERS,
     parse_sentinel,
     parse_server,
+    parse_users,
     sentinel_questions,
     server_questions,
 )
@@ -47,8 +49,8 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
     If one gives no view, the state has a `Silence` for it; nothing is raised.
     """
     questions = server_questions([*dict.fromkeys([*(name for name, _ in topology.settings), *ALWAYS, *settings])])
-    watchers = (COUNT_WATCHERS,) if topology.standalone else ()
-    servers = dict.fromkeys(topology.all_servers, (*questions, *watchers, LIST_MODULES))
+    watchers_or_users = COUNT_WATCHERS if topology.standalone else LIST_USERS
+    servers = dict.fromkeys(topology.all_servers, (*questions, watchers_or_users, LIST_MODULES))
     sentinels = dict.fromkeys(topology.all_sentinels, sentinel_questions(topology.primary_name))
     views: dict[Seat, ServerView] = {}
     watching: dict[Seat, SentinelView] = {}
@@ -63,7 +65,9 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
             if seat in sentinels:
                 watching[seat] = parse_sentinel(at, answer)
             else:
-                views[seat] = replace(parse_server(at, answer[:-1]), modules=read_modules(answer[-1]))
+                users = {} if topology.standalone else parse_users(answer[-2])
+                banned = tuple((user.name, user.rules) for user in users.values() if user.banned)
+                views[seat] = replace(parse_server(at, answer[:-1]), modules=read_modules(answer[-1]), banned=banned)
         except (Unreadable, ObservationError) as error:
             silences[seat] = Silence(seat, silence_reason(str(error)), printable(str(error)))
     return without_departed(topology, State(views, watching, silences, standalone=topology.standalone))
