@@ -22,6 +22,7 @@ from shardwright.model.run import Command
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.replication.key_watch import KeyWatch
 from shardwright.modes.replication.recovery import recover
+from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import Mode
 
 SETTINGS = [
@@ -84,7 +85,7 @@ def session_of(day: BadDay, command: Command, **options):
 
     @contextmanager
     def context():
-        yield SimpleNamespace(allowed=(), transport=day, clock=RealClock(), progress=id)
+        yield RunContext(day, RealClock(), progress=id)
 
     power = SimpleNamespace(
         start_order=lambda _: [("start", [member.seat for member in day.members])],
@@ -93,7 +94,7 @@ def session_of(day: BadDay, command: Command, **options):
         release=id,
     )
     day.power, day.await_ready, day.verify = lambda: power, id, lambda *_, **__: None
-    day.spread_primaries = id
+    day.spread_primaries = day.save_settings = id
     site = day if command is not Command.APPLY else None
     spec = SimpleNamespace(
         mode=Mode.CLUSTER if day.sharded else Mode.SENTINEL, name="cache", kubernetes=None, is_plain_cache=False

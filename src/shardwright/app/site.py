@@ -39,6 +39,9 @@ class Site(Protocol):
     def rewriting(self) -> tuple[Seat, ...]:
         """The servers that may run; empty if `prepare` rewrites the configuration of none of them."""
 
+    def switches_together(self) -> bool:
+        """Whether `prepare` writes a change that all running servers must be asked about: see `has_switch`."""
+
     def expected_supervisor(self) -> Supervisor | None:
         """What tells now which servers will need a restart after `prepare`.
 
@@ -73,7 +76,11 @@ class Site(Protocol):
         """Install the engine, write the configuration, and start the servers. Call `inspect` first.
 
         It calls `before_start` once the disks are mounted, and before it starts any server.
+        Existing files keep their old settings for now: see `server.pending_settings`.
         """
+
+    def save_settings(self, names: Collection[str] | None = None) -> None:
+        """Write the pending settings with these names, or all, into the files of all servers."""
 
     def outside_findings(self, report: Report) -> tuple[Finding, ...]:
         """Findings about the way of clients from outside the platform to the servers of `report`."""

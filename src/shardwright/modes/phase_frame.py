@@ -5,7 +5,7 @@ The frame sends nothing. Each executor knows its own steps, and how to see that 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -25,11 +25,13 @@ class PhaseFrame:
         require_lock: fails if the run has lost its lock.
         progress: is told that a phase starts, and how it ends.
         record: gets the steps.
+        after_phase: is called with each phase that has taken effect.
     """
 
     require_lock: RequireLock
     progress: Progress
     record: PhaseRecord
+    after_phase: Callable[[Phase], object] | None = None
 
     @contextmanager
     def running(self, phase: Phase, detail: str = "", *, stepwise: bool = False) -> Iterator[PhaseProgress]:
@@ -52,6 +54,9 @@ class PhaseFrame:
             if not stepwise:
                 self.record.extend([phase])
             yield progress
+            took_effect = not progress.ended and not progress.failed
+        if took_effect and self.after_phase is not None:
+            self.after_phase(phase)
 
 
 def timed_out(phase: str, limit: float, lack: str, hint: str) -> ApplyError:

@@ -52,6 +52,7 @@ class RunContext:
         look_again: asks for another run after so many seconds. Without it, this run waits for that time itself.
         keys: remembers the keys that the run has seen. The proof fails if they are gone.
         large_keys: what the search before a move has found on each source. A run plans several times, but searches once.
+        after_phase: see `PhaseFrame`.
     """
 
     transport: Transport
@@ -74,6 +75,7 @@ class RunContext:
     look_again: Callable[[float], object] | None = None
     keys: KeyWatch = field(default_factory=KeyWatch)
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
+    after_phase: Callable[[Phase], object] | None = None
 
     @property
     def restarts(self) -> bool:
@@ -83,7 +85,7 @@ class RunContext:
     @property
     def frame(self) -> PhaseFrame:
         """The frame in which this run carries out a phase."""
-        return PhaseFrame(self.require_lock, self.progress, self.record)
+        return PhaseFrame(self.require_lock, self.progress, self.record, self.after_phase)
 
     def encryption_phases(self, seats: Sequence[Seat]) -> tuple[Phase, ...]:
         """The phases of `change_encryption`."""

@@ -129,7 +129,6 @@ data:
     patience=2 # seconds for a server's answer: a probe whose server hangs must end by itself
     newline='
     '
-    settings=/etc/shardwright/server.conf
     passwords=/etc/shardwright-secret/server.conf
     conf=/run/shardwright/$port.conf
 
@@ -193,6 +192,15 @@ data:
             wait "$!"
         }
     fi
+
+    # While a deploy tries new settings, a pod may have a file of its own.
+    settings_file() {
+        if [ -f "/etc/shardwright/${HOSTNAME-}.conf" ]; then
+            echo "/etc/shardwright/$HOSTNAME.conf"
+        else
+            echo /etc/shardwright/server.conf
+        fi
+    }
 
     # --- the one way to write a file -------------------------------------------------------------------------------------------
 
@@ -380,7 +388,7 @@ data:
             exit 78
         }
         {
-            cat "$settings"
+            cat "$(settings_file)"
             [ ! -f "$passwords" ] || cat "$passwords"
             case $address in *:*) echo 'bind ::' ;; esac
             echo "cluster-announce-ip $address"

@@ -154,6 +154,29 @@ def test_a_setting_and_the_password_change_without_a_restart(pods: Pods) -> None
     assert (accepted(CANARY), accepted(NEXT), failed, pods.uids()) == (6, 0, [], running)
 
 
+def test_the_shared_file_gets_only_settings_that_a_server_runs_with(pods: Pods) -> None:
+    def files_with(line: str) -> list[str]:
+        files = json.loads(pods.kubectl("get", "configmap", "cache", "--output=json"))["data"]
+        return [name for name, text in files.items() if line in text.splitlines()]
+
+    with redis.RedisCluster(pods.address(), 6379, password=CANARY) as cluster:
+        cluster.set("key", "value")
+    pods.write(ZONES, ("settings: {", "settings: {hz: 20, locale-collate: no-such-locale, "))
+    assert "[step-refused]" in pods.run("deploy")[1]
+    assert files_with("locale-collate no-such-locale") == []
+
+    pods.write(ZONES, ("settings: {", "settings: {tcp-backlog: 100, "))
+    with pods.start("deploy") as run:
+        wait_for(lambda: files_with("tcp-backlog 100") or run.poll() is not None, limit=300)
+        first = files_with("tcp-backlog 100")
+        output = run.communicate(timeout=600)
+    assert run.returncode == 0, output
+    assert len(first) == 1
+    assert first[0].startswith("cache-shard-")
+    assert files_with("tcp-backlog 100") == ["server.conf"]
+    assert [c.config_get("tcp-backlog", "hz") for c in pods.clients()] == [{"tcp-backlog": "100", "hz": "10"}] * 6
+
+
 def test_a_shard_comes_and_goes_and_its_volumes_stay(pods: Pods) -> None:
     four = ("engine:", "shards: 4\nengine:")
     pods.write(ZONES, four)

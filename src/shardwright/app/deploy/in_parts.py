@@ -36,6 +36,8 @@ class DeployInParts(Deploy):
         """Go on once the servers run. `unproved` is what `HostSite.unproved_firewalls` said before any change."""
         site = hosts_of(self.session)
         site.look()
+        for host in site.included:  # an earlier task has written the rest of the files
+            site.pending.hold_back(host, host.wanted().changes)
         site.prove_firewalls(unproved)
         if may_keep_files(self.session):  # the survey was made by an earlier task
             self.session.found += report_files_aside(self.session, marks=True)

@@ -12,6 +12,7 @@ from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.refusals import collected
 from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
+from shardwright.modes.replication.control.blocked_servers import refuse_blocked
 from shardwright.ports import Supervisor
 
 _NOT_STARTED = ("nodes-silent", "pods-missing")
@@ -63,6 +64,8 @@ def check_new_files(session: Session, running: Sequence[Seat], refusals: list[Sh
     """Add to `refusals` why these servers can't take their new files. For the result, see `refuse_harmful_settings`."""
     losing_modules: Sequence[Seat] = ()
     with session.context() as context:
+        if session.site.switches_together():
+            refuse_blocked(context.transport, running)
         if context.certificates is not None:
             with collected(refusals):
                 context.certificates.refuse_lockout(running)

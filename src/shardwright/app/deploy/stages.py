@@ -6,7 +6,7 @@ A preview goes through the same list of stages. It runs those that only check, s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
@@ -22,6 +22,7 @@ from shardwright.errors import PlanError, ServersSilent, ShardwrightError, merge
 from shardwright.model.consent import asks_for, missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
+from shardwright.model.plan import Configure, Phase, Restart
 from shardwright.model.refusals import as_one, collected, leave_servers_in_reach
 from shardwright.model.report import Finding
 from shardwright.model.run import Command
@@ -243,7 +244,7 @@ class Deploy:
     def check_running_servers(self) -> None:
         """Judge the new settings and the plan against the running servers, and raise all refusals as one.
 
-        This must happen before any file is written: a server that restarts reads whatever its file says.
+        A server that can't be asked now is judged by the plan. Until then, the new settings stay out of all files.
         """
         if not self.only_servers and (refusals := self._refusals_of_servers(())):
             raise as_one(refusals)
@@ -337,9 +338,23 @@ class Deploy:
 
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
+        context = replace(context, after_phase=self._save_taken_settings)
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
+        self._save_settings(None)
         save_moved_data(self.session, context, result)
         prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
+
+    def _save_taken_settings(self, phase: Phase) -> None:
+        """The plan of this phase had all consents, and a server now runs with its settings. So files may have them."""
+        restarted = {step.node for step in phase.steps if isinstance(step, Restart)}
+        if restarted and restarted.intersection(self.session.environment.servers.nodes):
+            self._save_settings(None)
+        elif names := {step.setting for step in phase.steps if isinstance(step, Configure) and not step.temporary}:
+            self._save_settings(names)
+
+    def _save_settings(self, names: Collection[str] | None) -> None:
+        if self.session.installed is not None:
+            self.session.site.save_settings(names)
 
     @property
     def _preview(self) -> Preview:

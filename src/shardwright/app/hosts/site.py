@@ -15,6 +15,7 @@ from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies, 
 from shardwright.app.hosts.configure_host import inspect_host, stage_changes
 from shardwright.app.hosts.hosts_over_ssh import open_connections, through_hosts
 from shardwright.app.hosts.left_out_sentinels import refuse_missing_sentinels
+from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
@@ -35,6 +36,7 @@ from shardwright.modes.mode import RunResult
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes.actions import InstallPackages
+from shardwright.platforms.hosts.changes.pending_files import switches_servers
 from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program, with_coming_program
 from shardwright.platforms.hosts.changes.removal import (
     unused_certificates,
@@ -128,6 +130,7 @@ class HostSite(RunHosts):
         operations: see `FrontEnd`.
         allowed_on: by the name of a host, the hazards that are allowed there, beside those of the request.
         warned: whether the user has seen the warnings of the hosts.
+        pending: the settings that the files don't have yet.
     """
 
     def __init__(
@@ -148,6 +151,7 @@ class HostSite(RunHosts):
         self._shell = HostShell(connections, self._left_out, folder=folder_key(spec), spec=spec)
         self.allowed_on: dict[str, Collection[str]] = {}
         self.warned = False
+        self.pending = PendingSettings(self)
         trust, by_address = HostPaths.trust_of(spec), not spec.allows_dns_certificates
         self.platform = HostsPlatform(
             connect=through_hosts(spec, connections),
@@ -316,6 +320,10 @@ class HostSite(RunHosts):
             return ()
         return check_passwords.running_seats(self.inspections, self.session.environment.servers)
 
+    def switches_together(self) -> bool:
+        """See `Site.switches_together`."""
+        return any(switches_servers(*host.seen) for host in self.included if host.seen is not None)
+
     def expected_supervisor(self) -> HostsSupervisor | None:
         """See `Site.expected_supervisor`."""
         hosts = self._observed()
@@ -386,12 +394,21 @@ class HostSite(RunHosts):
         self, stages: Collection[Stage], before_start: Callable[[], object] = tuple, *, settled: bool = False
     ) -> None:
         """The changes of `prepare` that belong to these stages. For `settled`, see `HostInspection.wanted`."""
+
+        def due_changes(stage: Stage, host: HostInspection) -> Sequence[Change]:
+            changes = stage_changes(host, stage, stages, settled=settled)
+            return changes if settled else self.pending.hold_back(host, changes)
+
         for stage in Stage:
             if stage not in stages:
                 continue
             if stage is Stage.SERVICES:
                 before_start()
-            self.change(stage.value, partial(stage_changes, stage=stage, stages=stages, settled=settled))
+            self.change(stage.value, partial(due_changes, stage))
+
+    def save_settings(self, names: Collection[str] | None = None) -> None:
+        """See `Site.save_settings`."""
+        self.pending.save(names)
 
     def unproved_firewalls(self) -> list[str]:
         """The names of the hosts whose firewall rules will change, or were never proved. Ask before `configure`."""

@@ -181,6 +181,10 @@ class PodSite:
             self.session.environment = replace(self.session.environment, seats=seats)
         return running
 
+    def switches_together(self) -> bool:
+        """See `Site.switches_together`. Ports can't change, and each pod has its own list of modules."""
+        return self.platform.switches_persistence
+
     def expected_supervisor(self) -> Supervisor | None:
         """See `Site.expected_supervisor`."""
         platform, rollout = self.platform, self._rollout
@@ -275,6 +279,10 @@ class PodSite:
             self.platform.prepare(rollout, lambda: ready_nodes(spec, self.image, api, self.nodes), before_start)
         finally:
             self._unchanged = False
+
+    def save_settings(self, names: Collection[str] | None = None) -> None:
+        """See `Site.save_settings`."""
+        self.platform.save_settings(names)
 
     def outside_findings(self, report: Report) -> tuple[Finding, ...]:
         """See `Site.outside_findings`."""

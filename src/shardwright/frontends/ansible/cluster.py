@@ -87,7 +87,7 @@ def form(
         session.steps.passwords_changed = bool(admitted)
         outcome = run_stages(session, (form_cluster,))
     assert outcome.proof is not None
-    changed = outcome.proof.changed  # hosts report their own changes
+    changed = outcome.proof.changed or hosts_of(session).pending.has_saved  # hosts report their other changes
     return result_of(cluster, request, outcome) | {"changed": changed, "restart": restart}
 
 

@@ -1,7 +1,7 @@
 """Hazards of changed settings: what they would do to the data and the clients that the servers have now.
 
-This judges every setting that differs, even if it needs a restart: the file has it by then, so the next start applies
-it. There is one hazard for each harm and change. It adds up the numbers of all servers.
+This judges every setting that differs, even if it needs a restart: the file gets it, so the next start applies it.
+There is one hazard for each harm and change. It adds up the numbers of all servers.
 """
 
 from __future__ import annotations

@@ -28,6 +28,7 @@ from shardwright.platforms.kubernetes.expose import address_lines, service_value
 from shardwright.platforms.kubernetes.module_pods import variable_of, without_modules
 from shardwright.platforms.kubernetes.network_policy import egress_policy, policy_values
 from shardwright.platforms.kubernetes.patches import patched, patched_labels
+from shardwright.platforms.kubernetes.pending_files import SHARED, PendingFiles
 from shardwright.platforms.kubernetes.pod_names import set_name, shards_of
 from shardwright.platforms.kubernetes.static_volumes import StaticVolume, static_volumes
 from shardwright.rendering import render
@@ -76,6 +77,7 @@ def manifests(
     appendonly: str = "",
     certificates: Certificates | None = None,
     leaves_volume: bool = True,
+    pending: PendingFiles | None = None,
 ) -> tuple[Manifest, ...]:
     """The objects of a cluster, in the order in which they must be created.
 
@@ -88,11 +90,13 @@ def manifests(
             `spec`.
         certificates: the certificate for the Secret that shardwright makes; None without TLS, or if the user makes it.
         leaves_volume: whether the containers work in ``/``, and not in the directory of their image.
+        pending: keeps settings out of the ConfigMap.
 
     Raises:
         SpecError: a patch is refused.
     """
-    made = tuple(_manifests(spec, processes, members, appendonly, certificates, leaves_volume))
+    configurations = server_files(spec, processes, appendonly, pending)
+    made = tuple(_manifests(spec, processes, members, configurations, certificates, leaves_volume))
     texts = patched({(one.kind, one.name): one.text for one in made}, pods_of(spec).patches)
     return tuple(replace(one, text=texts.get((one.kind, one.name), one.text)) for one in made)
 
@@ -116,6 +120,17 @@ def public_configuration(spec: ClusterSpec, processes: Sequence[Process]) -> str
     return "\n".join(_configuration(spec, processes[0])[0])
 
 
+def server_files(
+    spec: ClusterSpec, processes: Sequence[Process], appendonly: str, pending: PendingFiles | None
+) -> dict[str, str]:
+    """The servers' configuration files in the ConfigMap, by name. For the arguments, see `manifests`."""
+    public, _ = _configuration(spec, processes[0])
+    text = "\n".join(without_modules(spec, public)) + "\n"
+    if appendonly:
+        text = with_appendonly(text, appendonly)
+    return {SHARED: text} if pending is None else pending.texts(spec, text)
+
+
 def wanted_members(spec: ClusterSpec) -> dict[str, int]:
     """The number of pods for each shard, according to `cluster.yml`."""
     return dict.fromkeys(shards_of(spec), 1 + spec.replicas)
@@ -125,15 +140,13 @@ def _manifests(
     spec: ClusterSpec,
     processes: Sequence[Process],
     members: Mapping[str, int],
-    appendonly: str,
+    configurations: Mapping[str, str],
     certificates: Certificates | None,
     leaves_volume: bool,
 ) -> Iterator[Manifest]:
     kube, server = pods_of(spec), processes[0]
-    public, secret = _configuration(spec, server)
-    public = without_modules(spec, public)
-    if appendonly:
-        public = with_appendonly("\n".join(public), appendonly).splitlines()
+    _, secret = _configuration(spec, server)
+    public = [(name, text.splitlines()) for name, text in configurations.items()]
     common = {**_common(spec, kube, server), **container_values(spec, kube, processes)}
     if kube.made_class is not None:
         values = {**common, **asdict(kube.made_class), "storage_class": kube.storage_class}
@@ -147,7 +160,7 @@ def _manifests(
     for name, outer in service_values(spec, server.needs, members):
         yield replace(_made("Service", name, "service-outside", common | outer), exposes=str(outer["target"]))
     common["outer_addresses"] = address_lines(spec, server.needs, members)
-    yield _made("ConfigMap", spec.name, "config-map", {**common, **_scripts(spec), "configuration": public})
+    yield _made("ConfigMap", spec.name, "config-map", {**common, **_scripts(spec), "configurations": public})
     if (files := other_files(spec, kube, processes, sidecars=False)) or secret:
         yield _secret(spec.name, common, {"server.conf": "\n".join(secret) + "\n", **files})
     if scripts := other_files(spec, kube, processes, sidecars=True):

@@ -107,7 +107,7 @@ class PhaseRunner:
         return ""
 
     def _taken_at_start(self, step: Step, why: str) -> bool:
-        """Whether a restart will apply a setting that the server refused to change live: its file has it already."""
+        """Whether a restart will apply a setting that the server refused to change live: its file gets it first."""
         if not (isinstance(step, Configure) and reason_of(why) in _MENDED_BY_START and self.context.restarts):
             return False
         if not self.known.restart_applies(step.node):

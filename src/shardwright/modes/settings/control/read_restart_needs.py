@@ -1,7 +1,7 @@
 """`RestartNeeds`: finds out from the hosts how servers were started, and which of them need a restart.
 
-It asks the hosts once per run. After that, the process ID of a server tells whether it has restarted. Files are written
-before servers are changed, so a newer process has already read them.
+It asks the hosts once per run. After that, the process ID of a server tells whether it has restarted. A server gets its
+whole file before a run restarts it, so a newer process counts as up to date.
 """
 
 from __future__ import annotations

@@ -128,7 +128,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *_ownership(blueprint, state),
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
-        *_files((*files, *_ways_back(blueprint, state)), state),
+        *file_changes((*files, *_ways_back(blueprint, state)), state),
         *_renamed_marks(blueprint, state),
         *_labels(state),
         *_kernel(blueprint, state),
@@ -241,7 +241,7 @@ def _modules(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) ->
     if not blueprint.modules or not blueprint.servers:
         return
     configs = {instance.config for instance in blueprint.servers}
-    rewritten = any(_path_of(change) in configs for change in _files(files, state))
+    rewritten = any(_path_of(change) in configs for change in file_changes(files, state))
     stopped = any(not is_running(instance, state, blueprint.manager) for instance in blueprint.servers)
     if rewritten or stopped or state.replaced_modules or awaits_program(blueprint, state):
         yield module_trial(blueprint)
@@ -261,7 +261,8 @@ def _wrong(wanted: Directory | File, now: PathState) -> str:
     return " and ".join(wrong)
 
 
-def _files(files: tuple[File, ...], state: HostState) -> Iterator[Change]:
+def file_changes(files: tuple[File, ...], state: HostState) -> Iterator[Change]:
+    """The changes that give the host these files."""
     for file in files:
         now = state.path(file.path)
         if now.kind != "file" or now.sha256 != sha256_of(file.content):
@@ -304,7 +305,7 @@ def _services(blueprint: Blueprint, state: HostState, files: tuple[File, ...]) -
     running = tuple(i for i in blueprint.instances if is_running(i, state, manager))
     stopped = tuple(i for i in blueprint.instances if i not in running and i not in waiting)
     if manager is ServiceManager.SYSTEMD:
-        units = any(c.text for c in _files(files, state) if "/systemd/" in _path_of(c))
+        units = any(c.text for c in file_changes(files, state) if "/systemd/" in _path_of(c))
         if units or any(state.unit(i.service).needs_reload for i in (*blueprint.instances, *blueprint.sidecars)):
             yield Change(Stage.SERVICES, "reload the units of systemd", ReloadManager())
         asleep = tuple(i for i in running if state.unit(i.service).enabled != "enabled")

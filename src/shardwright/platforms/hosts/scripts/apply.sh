@@ -177,5 +177,6 @@ enable_systemd() { # <unit>...
 remember() { # <configuration>: what a running server may have been told live, for when the next file no longer says so
   [ -f "$1" ] || return 0
   # shellcheck disable=SC2016  # for awk
-  { with_file "${1%.conf}.named" cat; with_file "$1" awk '/^[a-z]/ { print $1 }'; } | sort -u | base64 | put "${1%.conf}.named" '' '' 644
+  { with_file "${1%.conf}.named" cat; with_file "$1" awk '/^[a-z]/ { print $1 }
+    /^# pending: / { for (i = 3; i <= NF; i++) print $i }'; } | sort -u | base64 | put "${1%.conf}.named" '' '' 644
 }

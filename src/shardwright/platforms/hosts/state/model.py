@@ -305,6 +305,7 @@ class HostState:
         aside: running instances that keep data files aside.
         started: by instance, the sha256 of the configuration that the running server started with.
         layout: instance, field and value for each field of `Blueprint.layout` that its server was last started with.
+        config_lines: (instance, a line of its configuration file). Lines with secrets have only their directive.
         named: by instance, the directives that its earlier configurations contained.
         listeners: (port, process ID) of each process that occupies a port of the blueprint; the ID is None if we can't
             see the process.
@@ -395,6 +396,7 @@ class HostState:
     addresses: tuple[tuple[tuple[int, int | None], str], ...] = ()
     started: tuple[tuple[str, str], ...] = ()
     layout: tuple[tuple[str, str, str], ...] = ()
+    config_lines: tuple[tuple[str, str], ...] = ()
     named: tuple[tuple[str, tuple[str, ...]], ...] = ()
     kernel: tuple[tuple[str, KernelState], ...] = ()
     boot: tuple[tuple[str, str, str], ...] = ()

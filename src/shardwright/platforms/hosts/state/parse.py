@@ -156,6 +156,7 @@ class _Reader:
             addresses=tuple(sorted({(held, a) for held, a in sockets if a}, key=str)),
             started=tuple((r[0], r[1]) for r in self.all("started")),
             layout=tuple((r[0], r[1], r[2]) for r in self.all("layout")),
+            config_lines=tuple((r[0], r[1]) for r in self.all("config-line")),
             named=tuple((r[0], tuple(r[1].split())) for r in self.all("named")),
             kernel=tuple(
                 (r[0], KernelState(" ".join(r[2].split()), r[1] == "writable"))

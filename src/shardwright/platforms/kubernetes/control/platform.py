@@ -96,10 +96,12 @@ from shardwright.platforms.kubernetes.manifests import (
     manifests,
     pods_of,
     public_configuration,
+    server_files,
     wanted_members,
 )
 from shardwright.platforms.kubernetes.module_pods import unloaded_findings
 from shardwright.platforms.kubernetes.nodes import unchecked_nodes
+from shardwright.platforms.kubernetes.pending_files import PendingFiles
 from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pod_requests import request_findings
 from shardwright.platforms.kubernetes.pods import PodState, server_container
@@ -114,6 +116,8 @@ from shardwright.ports import BusProber, Clock, Fault, Lock, Supervisor
 from shardwright.server.appendonly import appendonly_of
 from shardwright.server.config_lines import values_of
 from shardwright.server.host_drift import HostDrift
+from shardwright.server.pending_settings import added_settings
+from shardwright.server.restore_access import is_restoring
 from shardwright.server.start_lines import start_lines
 from shardwright.spec.model import Access, ClusterSpec
 from shardwright.spec.text.yaml_lines import read_yaml
@@ -195,6 +199,9 @@ class KubernetesPlatform:
     _unwritten: Sequence[ObjectChange] = ()
     _named: Collection[str] = ()
     _appendonly: str = ""
+    _deployed: str = ""
+    _pending: PendingFiles | None = None
+    _pod_counts: Mapping[str, int] = field(default_factory=dict)
     _volumes: tuple[Finding, ...] = ()
     _untried: tuple[Finding, ...] = ()
     _coming: dict[str, str] = field(default_factory=dict)
@@ -249,6 +256,7 @@ class KubernetesPlatform:
             stale,
             self._withdraw,
             self._coming,
+            self._give_all_settings,
         )
 
     @property
@@ -560,7 +568,7 @@ class KubernetesPlatform:
     def _plan_rollout(
         self, pods: Mapping[str, PodState], claims: Mapping[str, Object], refusals: list[ShardwrightError]
     ) -> Rollout:
-        members = self._members(claims)
+        members = self._pod_counts = self._members(claims)
         if members != wanted_members(self.spec):
             # `delete_emptied_pods` writes these at the end. Check whether that is allowed before anything is written.
             wanted = self._manifests(wanted_members(self.spec))
@@ -619,6 +627,7 @@ class KubernetesPlatform:
         self._written += fence(self.api, rollout.lost)
         self._written += prepare_nodes()
         self._untried = try_modules(self.api, self.clock, self.spec, rollout.changes, self.progress)
+        rollout = self._hold_back_settings(rollout)
         self._unwritten = rollout.changes
         try:
             before_start()
@@ -635,6 +644,55 @@ class KubernetesPlatform:
                 self._write(m for m in rollout.manifests if m.kind == "ConfigMap")
         if rollout.pods:  # an earlier run may have ended right after it wrote the configuration
             self._written += [f"refresh the files of Pod {name}" for name in self._refresh_files()]
+
+    @property
+    def switches_persistence(self) -> bool:
+        """Whether `inspect` has found that the append-only file is to be turned on or off."""
+        return bool(self._appendonly)
+
+    def _hold_back_settings(self, rollout: Rollout) -> Rollout:
+        """The rollout with a ConfigMap that has no pending settings."""
+        self._pending = None
+        # A rebuild has checked its backup against the new settings.
+        if is_restoring(self.spec.security):
+            return rollout
+        running = {name for name, pod in rollout.pods.items() if pod.answers}
+        running -= {pod.name for pod in pods_without_sentinel(self.needs, rollout.pods.values())}
+        pending = PendingFiles(self._deployed, frozenset({*rollout.names, *rollout.surplus} - running))
+        if self._server_files(pending) == self._server_files(None):
+            return rollout
+        self._pending = pending
+        config_map = self._config_map()
+        changes: list[ObjectChange] = []
+        for change in rollout.changes:
+            if change.manifest.kind == "ConfigMap":
+                changes += compare(self.api, with_volume_consent((config_map,), rollout.adopting), self.allowed)
+            else:
+                changes.append(change)
+        objects = tuple(config_map if one.kind == "ConfigMap" else one for one in rollout.manifests)
+        return replace(rollout, manifests=objects, changes=changes)
+
+    def save_settings(self, names: Collection[str] | None) -> None:
+        """Write the pending settings with these names, or all, into the ConfigMap."""
+        pending = self._pending
+        if pending is not None and pending.taken is not None:
+            self._advance(replace(pending, taken=None if names is None else pending.taken.union(names)))
+
+    def _give_all_settings(self, pods: Collection[str]) -> None:
+        if self._pending is not None:
+            self._advance(replace(self._pending, restarting=self._pending.restarting.union(pods)))
+
+    def _advance(self, pending: PendingFiles) -> None:
+        before, self._pending = self._pending, pending
+        if self._server_files(pending) != self._server_files(before):
+            self._write([self._config_map()])
+
+    def _server_files(self, pending: PendingFiles | None) -> dict[str, str]:
+        return server_files(self.spec, self.processes, self._appendonly, pending)
+
+    def _config_map(self) -> Manifest:
+        objects = self._manifests(self._pod_counts, self._appendonly, self._pending)
+        return next(one for one in objects if one.kind == "ConfigMap")
 
     def write_templates(self) -> None:
         """Call this in `before_start`, before pods are deleted. The old template may be the reason why they are down.
@@ -679,7 +737,9 @@ class KubernetesPlatform:
             if pod.uid in killed and is_outdated and pod.running and not pod.ready:
                 self.api.delete("Pod", pod.name, pod.uid)
 
-    def _manifests(self, members: Mapping[str, int], appendonly: str = "") -> tuple[Manifest, ...]:
+    def _manifests(
+        self, members: Mapping[str, int], appendonly: str = "", pending: PendingFiles | None = None
+    ) -> tuple[Manifest, ...]:
         own = self._own_certificates
         return manifests(
             self._policies.spec,
@@ -688,6 +748,7 @@ class KubernetesPlatform:
             appendonly=appendonly,
             certificates=own,
             leaves_volume=self._leaves_volume,
+            pending=pending,
         )
 
     @cached_property
@@ -730,7 +791,7 @@ class KubernetesPlatform:
         Settings that the new one no longer has must return to their defaults. `appendonly` keeps its value until the
         servers are switched live.
         """
-        self._named = start_lines(before)
+        self._deployed, self._named = before, (*start_lines(before), *added_settings(before))
         wished = appendonly_of(wanted)
         self._appendonly = "" if appendonly_of(before) == wished else appendonly_of(before)
 

@@ -137,7 +137,7 @@ class PhaseRunner:
             raise bus_error(closed)
 
     def _taken_at_start(self, refusal: Refusal) -> bool:
-        """Whether a restart will apply the setting: its configuration file already has the new value.
+        """Whether a restart will apply the setting: its configuration file gets the new value before that.
 
         This holds only for settings that can't change at runtime, and for a limit of open files that is too low. After
         any other refusal, the server might not start with the new value.

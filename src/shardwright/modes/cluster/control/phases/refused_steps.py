@@ -16,10 +16,7 @@ After that, the run ends with an error.
 """
 SHOWN = 6
 """Refused steps that a message names."""
-UNTOUCHED = (
-    "No other server was sent these settings. But their configuration files may have them already, and then a server that "
-    "restarts may not start."
-)
+UNTOUCHED = "No other server was sent these settings."
 """Added to the message if the first server refuses new settings."""
 
 

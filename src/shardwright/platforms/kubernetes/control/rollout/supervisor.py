@@ -34,6 +34,7 @@ class PodSupervisor:
         stale: tells which of these pods must restart for a container other than the server, and why.
         withdraw: takes pods out of the Service for clients.
         coming: in a preview, the result of `coming_restarts`.
+        before_restart: gives these pods the new configuration.
     """
 
     def __init__(
@@ -48,7 +49,9 @@ class PodSupervisor:
         stale: Callable[[Collection[PodState]], Mapping[str, str]] = lambda _: {},
         withdraw: Callable[[Collection[str]], object] = id,
         coming: Mapping[str, str] | None = None,
+        before_restart: Callable[[Collection[str]], object] = id,
     ) -> None:
+        self._before_restart = before_restart
         self._stale, self._withdraw, self._coming = stale, withdraw, coming or {}
         self._api, self._wait, self._cluster, self._image = api, wait, cluster, image
         self._lines, self._named, self._places = start_lines(configuration), named, places
@@ -89,6 +92,7 @@ class PodSupervisor:
     def restart(self, nodes: Collection[Seat]) -> Mapping[Seat, str]:
         """See `ports.Supervisor.restart`."""
         try:
+            self._before_restart([seat.name for seat in nodes])
             old = {pod.name: pod.uid for pod in read_pods(self._api, self._cluster).values()}
             for seat in nodes:
                 self._api.delete("Pod", seat.name, old.get(seat.name, ""))

@@ -1,0 +1,58 @@
+"""`PendingSettings`: writes settings into the files of the hosts once a server has taken them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from shardwright.app.hosts.run_hosts import RunHosts
+from shardwright.platforms.hosts.changes.pending_files import of_server_files, without_pending
+from shardwright.platforms.hosts.changes.plan import Change
+from shardwright.platforms.hosts.control.host_access import HostInspection
+
+TITLE = "Save settings"
+
+
+@dataclass
+class PendingSettings:
+    """The settings that a run has kept out of the files. See `server.pending_settings`.
+
+    Attributes:
+        hosts: the hosts of the run.
+        has_saved: whether `save` has written a file.
+    """
+
+    hosts: RunHosts = field(repr=False)
+    has_saved: bool = False
+    _waiting: set[str] = field(default_factory=set)
+    _taken: set[str] = field(default_factory=set)
+
+    def hold_back(self, host: HostInspection, changes: Iterable[Change]) -> Sequence[Change]:
+        """The changes without pending settings. If there are any, `save` comes back to this host."""
+        wanted = tuple(changes)
+        due = without_pending(wanted, *host.blueprint_and_state)
+        if due != wanted:
+            self._waiting.add(host.spec.name)
+        return due
+
+    def save(self, names: Collection[str] | None) -> None:
+        """See `Site.save_settings`."""
+        if not self._waiting or (names is not None and self._taken.issuperset(names)):
+            return
+        self._taken.update(names or ())
+        self.hosts.change(TITLE, partial(self._changes, names))
+
+    def _changes(self, names: Collection[str] | None, host: HostInspection) -> Sequence[Change]:
+        if host.spec.name not in self._waiting:
+            return ()
+        # A restart may have written a file since. The run keeps its own look: that says how the servers were started.
+        current = HostInspection(host.spec)
+        self.hosts.access.look(current)
+        blueprint, state = current.blueprint_and_state
+        wanted = tuple(of_server_files(current.wanted().changes, blueprint))
+        due = without_pending(wanted, blueprint, state, names)
+        if due == wanted:
+            self._waiting.discard(host.spec.name)
+        self.has_saved |= bool(due)
+        return due

@@ -1,0 +1,58 @@
+"""Applies `server.pending_settings` to the changes of a host. Pure.
+
+`plan.changes` says what a host has in the end, which previews show. This says how much of it may be written now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from shardwright.engines import VersionRange, engine_of
+from shardwright.platforms.hosts.blueprint.model import Blueprint, File
+from shardwright.platforms.hosts.changes.plan import Change, file_changes
+from shardwright.platforms.hosts.state.model import HostState
+from shardwright.platforms.hosts.state.running_instances import is_running
+from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
+from shardwright.server.pending_settings import FileChange, has_switch
+from shardwright.server.restore_access import PREFIX
+
+
+def without_pending(
+    changes: Iterable[Change], blueprint: Blueprint, state: HostState, taken: Collection[str] | None = ()
+) -> tuple[Change, ...]:
+    """These changes, with the old lines in place of pending settings. For `taken`, see `FileChange.text`."""
+    due: list[Change] = []
+    for change in changes:
+        file = change.action
+        if isinstance(file, File) and (edit := _edit_of(file, blueprint, state)):
+            due += file_changes((replace(file, content=edit.text(taken)),), state)
+        else:
+            due.append(change)
+    return tuple(due)
+
+
+def of_server_files(changes: Iterable[Change], blueprint: Blueprint) -> list[Change]:
+    """Those of the changes that write the configuration of a server."""
+    paths = {server.config for server in blueprint.servers}
+    return [change for change in changes if isinstance(change.action, File) and change.action.path in paths]
+
+
+def switches_servers(blueprint: Blueprint, state: HostState) -> bool:
+    """Whether `has_switch` holds for the file of a running server."""
+    edits = (_edit_of(file, blueprint, state) for file in blueprint.files)
+    return any(edit is not None and edit.running and has_switch(edit.before, edit.wanted) for edit in edits)
+
+
+def _edit_of(file: File, blueprint: Blueprint, state: HostState) -> FileChange | None:
+    """None unless the file is the configuration of a server that already uses it for clients."""
+    server = next((one for one in blueprint.servers if one.config == file.path), None)
+    if server is None or server in awaiting_takeover(blueprint, state):
+        return None
+    # A rebuild has checked its backup against the new settings.
+    if state.restoring or f"\nrequirepass {PREFIX}" in file.content:
+        return None
+    engine = engine_of(blueprint.engine.product)
+    version = state.installed_version(engine.product) or VersionRange.parse(blueprint.engine.versions)
+    before = "\n".join(line for name, line in state.config_lines if name == server.name)
+    return FileChange(before, file.content, engine, version, is_running(server, state, blueprint.manager))

@@ -1,0 +1,46 @@
+"""Applies `server.pending_settings` to the ConfigMap. Pure.
+
+All pods share `server.conf`. So a pod that is to start with newer settings than the others gets a file of its own,
+`POD.conf`, until the others may have them, too.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from shardwright.engines import VersionRange, engine_of
+from shardwright.platforms.kubernetes.image_change import version_of_image
+from shardwright.server.pending_settings import FileChange
+from shardwright.spec.model import ClusterSpec
+
+SHARED = "server.conf"
+
+
+@dataclass(frozen=True, slots=True)
+class PendingFiles:
+    """How far a deploy has come with the settings.
+
+    Attributes:
+        before: the shared file before the deploy.
+        stopped: the pods whose servers did not run then.
+        restarting: the pods that the plan restarts. They get all settings.
+        taken: see `FileChange.text`.
+    """
+
+    before: str
+    stopped: frozenset[str]
+    restarting: frozenset[str] = frozenset()
+    taken: frozenset[str] | None = frozenset()
+
+    def texts(self, spec: ClusterSpec, wanted: str) -> dict[str, str]:
+        """The configuration files for the ConfigMap, by name."""
+        assert spec.kubernetes is not None
+        version = version_of_image(spec.kubernetes.image) or VersionRange.parse(spec.engine.version)
+        change = FileChange(self.before, wanted, engine_of(spec.engine.product.value), version, running=True)
+        shared = change.text(self.taken)
+        by_pod = dict.fromkeys(self.stopped, replace(change, running=False).text(self.taken))
+        by_pod |= dict.fromkeys(self.restarting, change.text(None))
+        own = {f"{pod}.conf": text for pod, text in sorted(by_pod.items()) if text != shared}
+        # A comparison ignores surplus keys. By this line, any later run sees that it has to remove them.
+        note = f"# A deploy is not finished: some pods read {', '.join(own)}\n" if own else ""
+        return {SHARED: note + shared, **own}

@@ -1,0 +1,182 @@
+"""A deploy is refused or ends early. Then a server restarts from its files, with no second run."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, suppress
+
+import pytest
+import redis
+from tests.kit.ports import block
+from tests.kit.projects.edits import DEPLOY, KEYS, Edited, reasons
+from tests.kit.projects.ways_back import HERE, PASSWORDS, WITH_SENTINELS, document
+from tests.kit.waiting import wait_for
+
+from shardwright.app.deploy.stages import Deploy
+from shardwright.app.hosts.site import HostSite
+from shardwright.errors import ApplyError
+from shardwright.platforms.hosts.control.supervisor import HostsSupervisor
+
+pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
+
+CACHE = {"settings.maxmemory": "100mb", "settings.maxmemory-policy": "allkeys-lru", "settings.maxclients": 60}
+SMALLER = {"settings.maxmemory": "8mb"}
+ALONE = document(HERE, {"mode": "standalone", "hosts.0.instances": 1})
+THREE_SHARDS = document(HERE, {"replicas": 0, "hosts.0.instances": 3})
+REPLICATED = [pytest.param(HERE, id="cluster"), pytest.param(WITH_SENTINELS, id="sentinel")]
+
+
+@pytest.fixture
+def edited(tmp_path):
+    with block(20) as ports:
+        deployment = Edited(tmp_path, ports[0])
+        yield deployment
+        deployment.end()
+
+
+def client(port, password="A"):
+    return redis.Redis("127.0.0.1", port, password=PASSWORDS[password], decode_responses=True, socket_timeout=60)
+
+
+def answers(port):
+    with suppress(redis.ConnectionError), client(port) as server:
+        return server.ping()
+    return False
+
+
+def service(edited, verb, port):
+    (script,) = edited.directory.glob("base/**/shardwright-service")
+    edited.on_hosts(f"SHARDWRIGHT_START_SECONDS=180 sh {script} {verb} {port}")
+    if verb != "stop":
+        wait_for(lambda: answers(port), "the server answers", 180)
+
+
+def files(edited):
+    return [next(edited.directory.glob(f"base/**/{port}.conf")) for _, port in edited.addresses()]
+
+
+def files_with(edited, line):
+    return sum(line in file.read_text().splitlines() for file in files(edited))
+
+
+def fill(port):
+    """Give this server 20 MB. Returns the number of its keys."""
+    with client(port) as server:
+        tag = server.randomkey()
+        for number in range(200):
+            server.set(f"{{{tag}}}{number}", "x" * 100_000)
+        return server.dbsize()
+
+
+def key_count(port):
+    with client(port) as server:
+        return server.dbsize()
+
+
+@contextmanager
+def all_connections(port):
+    with client(port) as server:
+        server.config_set("maxclients", 1)
+        yield
+        server.config_set("maxclients", CACHE["settings.maxclients"])
+
+
+def deploy_until(edited, fields, owner, method, *, after=False, line=DEPLOY):
+    """A deploy that ends at the first call of this method."""
+    original = getattr(owner, method)
+
+    def end(*arguments):
+        if after:
+            original(*arguments)
+        raise ApplyError("step-refused", "the test ends the run here")
+
+    edited.write(fields)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(owner, method, end)
+        assert "the test ends the run here" in edited.types(line)[1]
+
+
+@pytest.mark.parametrize("base", [ALONE, pytest.param(THREE_SHARDS, marks=pytest.mark.long)], ids=["alone", "cluster"])
+def test_a_server_at_maxclients_gets_more_clients_but_no_lower_maxmemory(edited, base):
+    edited.begin(document(base, CACHE))
+    port = edited.first_port
+    keys = fill(port)
+    edited.write(document(base, CACHE, SMALLER, {"settings.maxclients": 500}))
+    with all_connections(port):
+        assert reasons(edited.types(DEPLOY)[1]) == {"nodes-silent"}
+    service(edited, "restart", port)
+    assert key_count(port) == keys
+    with client(port) as server:
+        assert server.config_get("maxclients") == {"maxclients": "500"}
+    assert "evicts-keys" in reasons(edited.types(DEPLOY)[1])
+
+
+@pytest.mark.parametrize("base", [ALONE, pytest.param(THREE_SHARDS, marks=pytest.mark.long)], ids=["alone", "cluster"])
+def test_a_stopped_server_with_a_bad_file_is_repaired_and_then_judged(edited, base):
+    edited.begin(document(base, CACHE))
+    port = edited.first_port
+    keys = fill(port)
+    service(edited, "stop", port)
+    with files(edited)[0].open("a") as file:
+        file.write("no-such-directive 1\nlocale-collate no-such-locale\nmaxmemory-policy none\n")
+    edited.write(document(base, CACHE, SMALLER))
+    assert "evicts-keys" in reasons(edited.types(DEPLOY)[1])
+    assert key_count(port) == keys
+    assert files_with(edited, "maxmemory 8mb") == 0
+    edited.does(f"{DEPLOY} --allow evicts-keys")
+    assert files_with(edited, "maxmemory 8mb") == len(files(edited))
+
+
+@pytest.mark.long
+def test_persistence_is_not_switched_for_a_server_that_can_not_be_asked(edited):
+    edited.begin(document(ALONE, CACHE))
+    before = files(edited)[0].read_text()
+    edited.write(document(ALONE, CACHE, {"persistence.aof": False}))
+    with all_connections(edited.first_port):
+        assert reasons(edited.types(DEPLOY)[1]) == {"nodes-silent"}
+    assert files(edited)[0].read_text() == before
+
+
+@pytest.mark.long
+def test_snapshots_stay_until_the_file_has_the_append_only_file(edited):
+    edited.begin(document(ALONE, {"persistence.aof": False}))
+    only_aof = document(ALONE, {"persistence.save": []})
+    deploy_until(edited, only_aof, Deploy, "converge")
+    service(edited, "restart", edited.first_port)
+    with client(edited.first_port) as server:
+        server.set("key:later", "1")
+    service(edited, "restart", edited.first_port)
+    assert edited.keys() == KEYS | {"key:later": "1"}
+    edited.deploy(only_aof)
+    assert files_with(edited, "appendonly yes") == 1
+    assert files_with(edited, 'save ""') == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("base", REPLICATED)
+def test_a_rejected_setting_reaches_no_file_and_the_revert_undoes_its_trial(edited, base):
+    edited.begin(base)
+    before = [file.read_text() for file in files(edited)]
+    edited.write(document(base, {"settings.hz": 20, "settings.locale-collate": "no-such-locale"}))
+    assert "step-refused" in reasons(edited.types(DEPLOY)[1])
+    ports = {server.config_get("hz")["hz"]: server.info()["tcp_port"] for server in edited.servers()}
+    assert ports.keys() == {"10", "20"}
+    service(edited, "restart", ports["10"])
+    edited.deploy(base)
+    assert {server.config_get("hz")["hz"] for server in edited.servers()} == {"10"}
+    assert [file.read_text() for file in files(edited)] == before
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("base", REPLICATED)
+def test_files_get_each_setting_once_a_server_runs_with_it(edited, base):
+    edited.begin(base)
+    changed = document(base, {"settings.hz": 20, "settings.tcp-backlog": 100})
+    deploy_until(edited, changed, HostSite, "save_settings", after=True)
+    assert files_with(edited, "hz 20") == len(files(edited))
+    assert files_with(edited, "tcp-backlog 100") == 0
+    deploy_until(edited, changed, HostsSupervisor, "restart", after=True)
+    assert files_with(edited, "tcp-backlog 100") == 1
+    edited.deploy(changed)
+    assert files_with(edited, "tcp-backlog 100") == len(files(edited))
+    assert {server.config_get("tcp-backlog")["tcp-backlog"] for server in edited.servers()} == {"100"}
+    assert edited.keys() == KEYS

@@ -1,0 +1,49 @@
+"""Which changed settings a configuration file gets before a server has taken them."""
+
+import pytest
+
+from shardwright.engines import Version, engine_of
+from shardwright.server.pending_settings import FileChange, added_settings
+
+
+def change(old, new, *, running=True):
+    before, wanted = (f"appendonly yes\n{line}".strip() + "\n" for line in (old, new))
+    return FileChange(before, wanted, engine_of("valkey"), Version(8, 1), running)
+
+
+def settings(text):
+    return "\n".join(line for line in text.splitlines()[1:] if not line.startswith("#"))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "running_gets", "stopped_gets"),
+    [
+        ("maxmemory 1gb", "maxmemory 900mb", "old", "old"),
+        ("", "maxmemory 1gb", "old", "old"),
+        ("maxmemory 900mb", "maxmemory 1gb", "new", "new"),
+        ("maxmemory 1gb", "", "new", "new"),
+        ("", "maxclients 20000", "new", "new"),
+        ("", "maxclients 100", "old", "new"),
+        ("", "maxmemory-policy allkeys-lru", "old", "old"),
+        ("", "slave-ignore-maxmemory no", "old", "old"),
+        ("save 60 1", 'save ""', "old", "old"),
+        ("appendfsync always", "appendfsync no", "old", "old"),
+        ("hz 20", "", "old", "new"),
+        ("databases 32", "databases 8", "old", "new"),
+        ("save often", "save 60 1", "new", "new"),
+        ("no-such-directive 1", "", "new", "new"),
+        ("requirepass", "requirepass secret", "new", "new"),
+        ("loadmodule a.so\na.size 1", "loadmodule b.so\nb.size 1", "new", "new"),
+    ],
+)
+def test_the_first_write(old, new, running_gets, stopped_gets):
+    lines = {"old": old, "new": new}
+    assert settings(change(old, new).text()) == lines[running_gets]
+    assert settings(change(old, new, running=False).text()) == lines[stopped_gets]
+    assert settings(change(old, new).text(None)) == new
+
+
+def test_a_taken_setting_goes_ahead_of_the_others_in_any_spelling():
+    text = change("", "replica-priority 5\ntcp-backlog 100").text(["slave-priority"])
+    assert settings(text) == "replica-priority 5"
+    assert added_settings(text) == ["tcp-backlog"]
