@@ -6,10 +6,12 @@ reply needs no special recovery. The number of rounds is limited, because repeat
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 
 from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError, ShardwrightError
+from shardwright.interrupts import postponed
 from shardwright.model.endpoint import NodeId
 from shardwright.model.plan import Failover, Forget, Phase, Plan, Restart, Until, steps_of
 from shardwright.model.saved_plan import SavedPlan
@@ -33,6 +35,7 @@ from shardwright.modes.cluster.observed_copies import moved_slots, observed_copi
 from shardwright.modes.cluster.plan import plan, require_consent, still_settling
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.fingerprint import basis
+from shardwright.modes.cluster.plan.form import only_forms
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
 from shardwright.modes.cluster.topology import Topology
@@ -62,6 +65,8 @@ DISPUTE_LIMIT = 10.0
 """Seconds to wait when two nodes claim one slot: the old owner may not know yet that the slot has moved."""
 TRIM_LIMIT = 3600.0
 """Seconds that a server may take to delete the keys of slots that have moved."""
+FINISH_LIMIT = 20.0
+"""Seconds for which a signal waits until a new cluster is formed."""
 _STARTING = frozenset({"refused", "loading", "closed"})
 HANDSHAKE_LIMIT = 2.0
 """Seconds to wait for handshakes. A server that runs answers sooner; one that does not run can't join."""
@@ -143,7 +148,9 @@ def converge(topology: Topology, context: RunContext, *, saved_plan: SavedPlan |
     forgot = {step.id: context.clock.now() for step in steps_of(context.record.phases) if isinstance(step, Forget)}
     outcome = Outcome(topology, state, made, context.record, forgot, known, comparison)
     try:
-        _phases(outcome, made, consented, context)
+        # A new cluster serves clients before its elections are on again.
+        with postponed(FINISH_LIMIT) if only_forms(made) else nullcontext():
+            _phases(outcome, made, consented, context)
     except ShardwrightError as error:
         error.done = context.record.words
         raise

@@ -14,7 +14,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from shardwright.model.hazard_kind import HazardKind
-from shardwright.model.plan import AddSlots, Configure, Hazard, Meet, Phase, Replicate, SetEpoch, Step, Until
+from shardwright.model.plan import (
+    AddSlots,
+    Configure,
+    Forget,
+    Hazard,
+    Meet,
+    Phase,
+    Plan,
+    Replicate,
+    SetEpoch,
+    Step,
+    Until,
+    steps_of,
+)
 from shardwright.model.seat import Seat
 from shardwright.modes.cluster.drained_nodes import awaiting_drain
 from shardwright.modes.cluster.observation import Role
@@ -49,6 +62,14 @@ def prepare_phase(topology: Topology, state: ClusterState, assignment: Assignmen
     if (steps or meetings) and not any(node.view.keys for node in state.nodes.values()):
         steps += _temporary(topology, state)
     return Phase("prepare", tuple(steps), Until.PREPARED, 20.0) if steps else None
+
+
+def only_forms(plan: Plan) -> bool:
+    """Whether the plan joins servers without keys while their elections are off, and does nothing slower than that."""
+    if not all(isinstance(step, SetEpoch | AddSlots | Configure | Meet | Replicate | Forget) for step in plan.steps):
+        return False
+    prepared = steps_of(phase for phase in plan.phases if phase.until is Until.PREPARED)
+    return any(isinstance(step, Configure) and step.temporary for step in prepared)
 
 
 def meet_phase(topology: Topology, state: ClusterState, assignment: Assignment) -> Phase | None:

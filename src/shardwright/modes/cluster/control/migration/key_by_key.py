@@ -15,6 +15,9 @@ If the servers have several databases, a window's keys move in one database afte
 
 The target becomes the owner of a slot first, with a newer epoch. So a run that is killed leaves no slot without an
 owner. It leaves at most one window of open slots for each source, and the next plan closes them.
+
+A Redis replica does not know of open slots, so a failover hides their moved keys. That is why a window holds only the work
+of some seconds, and a signal ends the run only when the open windows are closed.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from dataclasses import dataclass, field
 from math import ceil
 
 from shardwright.errors import ObservationError
+from shardwright.interrupts import postponed
 from shardwright.model.endpoint import NodeId
 from shardwright.model.login import Login
 from shardwright.model.progress import Moment, Progress, ProgressEvent
@@ -47,6 +51,7 @@ from shardwright.modes.cluster.control.migration.pause_replicas import paused
 from shardwright.modes.cluster.control.migration.replication_watch import ASK_LINKS, ReplicationWatch
 from shardwright.modes.cluster.control.migration.valkey_atomic import migrate_atomically
 from shardwright.modes.cluster.migration_commands import SlotMark, migrate_keys, set_slot
+from shardwright.modes.cluster.state import NodeState
 from shardwright.modes.replication.control.bandwidth import BURST, BandwidthLimit
 from shardwright.modes.replication.control.distance import far_servers, with_breaks, without_breaks
 from shardwright.ports import Addresses, Clock, Transport, Unordered, WithBreaks
@@ -56,6 +61,10 @@ from shardwright.server.replies import parse_fields, text_of
 
 WINDOW = 128
 """Maximum number of open slots for each source."""
+WINDOW_KEYS, WINDOW_BYTES, WINDOW_SECONDS = 150_000, 300e6, 5.0
+"""A window has fewer slots if they would hold more than this on average, or take longer at the bandwidth limit."""
+FINISH_LIMIT = 20.0
+"""Seconds for which a signal waits for the open windows."""
 LISTED = 125
 """Keys that one command lists of one slot. With a full window, that is 16,000 key names for each source."""
 MOST_LISTED, LISTED_BYTES = 500, 128_000
@@ -83,9 +92,9 @@ def migrate(
     login: Login | None,
     progress: Progress,
     *,
+    nodes: Mapping[Seat, NodeState],
     replicas: Mapping[Seat, Collection[Seat]],
     primaries: Sequence[Seat] = (),
-    without_slots: Collection[Seat] = (),
     bytes_per_second: float | None = None,
 ) -> dict[MigrateSlots, Failure]:
     """Carry out all steps. Returns the steps that failed, and why. Slots that have moved stay moved.
@@ -96,9 +105,9 @@ def migrate(
         clock: for pauses.
         login: how sources log in to targets.
         progress: is told how many slots have moved.
+        nodes: all nodes before the move. One without slots gets one slot first: until then, Redis can't fail it over.
         replicas: for each source, the replicas that must be `paused` while its slots change their owner.
         primaries: primaries to notify of new owners, so that clients get fewer redirections. Errors are ignored.
-        without_slots: nodes that own no slot yet. They get one slot first: until then, Redis can't fail them over.
         bytes_per_second: the limit for all sources together; None means no limit.
     """
     pace = BandwidthLimit(clock, bytes_per_second)
@@ -109,28 +118,49 @@ def migrate(
         if not step.atomic:
             by_source.setdefault(step.node, []).append(step)
     most = pace.share(BURST, len(by_source))
-    new = set(without_slots)  # shared by all lanes
+    new = {seat for seat, node in nodes.items() if not node.slots}  # shared by all lanes
     far = far_servers(by_source, transport, clock)
-    lanes = [
-        _Lane(moves, tuple(primaries), transport, login, BatchSize(most), new, is_far=source in far)
-        for source, moves in by_source.items()
-    ]
+    room = min(WINDOW_BYTES, pace.share(WINDOW_SECONDS, len(by_source)))
+    lanes = []
+    for source, moves in by_source.items():
+        width = _window_width(nodes[source], room)
+        lanes.append(_Lane(moves, tuple(primaries), transport, login, BatchSize(most), new, source in far, width))
     total = sum(len(step.slots) for moves in by_source.values() for step in moves)
     watch = ReplicationWatch(transport, clock, progress)
-    while active := [lane for lane in lanes if not lane.finished]:
-        going = _in_turn(active)
-        if all(lane.is_far and not lane.sends_keys for lane in going):
-            # No key is at risk in this round, so the look at the links needs no round trip of its own.
-            watch.note(_exchange(going, transport, pace, watched={end for lane in going for end in lane.ends}))
-            if any(lane.is_changing_owner for lane in going):
-                watch.pause_while_stalled({end for lane in going if not lane.finished for end in lane.ends})
-        else:
-            watch.pause_while_stalled({end for lane in active for end in lane.ends})
-            _exchange(going, transport, pace)
-        _change_owners([lane for lane in active if lane.is_changing_owner], replicas, transport, pace)
-        done = sum(lane.moved for lane in lanes)
-        progress(ProgressEvent(Moment.WAITING, "move slots", f"{sum(lane.keys for lane in lanes):,} keys", done, total))
-    return failed | {step: why for lane in lanes for step, why in lane.failed.items()}
+    with postponed(FINISH_LIMIT) as interrupt:
+        while active := [lane for lane in lanes if not lane.finished and (lane.is_open or not interrupt.arrived)]:
+            _run_round(active, transport, pace, watch)
+            _change_owners([lane for lane in active if lane.is_changing_owner], replicas, transport, pace)
+            detail = f"{sum(lane.keys for lane in lanes):,} keys"
+            if interrupt.arrived:
+                detail += "; closing the open slots before the run ends"
+            progress(ProgressEvent(Moment.WAITING, "move slots", detail, sum(lane.moved for lane in lanes), total))
+    if interrupt.arrived:
+        clock.sleep(1.0)  # pyinfra ends the process as soon as the run waits
+    for lane in lanes:
+        failed |= lane.failed | dict.fromkeys(lane.moves, Failure("the run was interrupted"))
+    return failed
+
+
+def _window_width(source: NodeState, room: float) -> int:
+    """How many slots of this source are open at a time, if a window has `room` for so many bytes."""
+    load = source.view.load
+    windows = max(load.keys / WINDOW_KEYS, load.dataset / room)
+    if windows <= 1:
+        return WINDOW
+    return max(1, min(WINDOW, int(len(source.slots) / windows)))
+
+
+def _run_round(active: Sequence[_Lane], transport: Transport, pace: BandwidthLimit, watch: ReplicationWatch) -> None:
+    going = _in_turn(active)
+    if all(lane.is_far and not lane.sends_keys for lane in going):
+        # No key is at risk in this round, so the look at the links needs no round trip of its own.
+        watch.note(_exchange(going, transport, pace, watched={end for lane in going for end in lane.ends}))
+        if any(lane.is_changing_owner for lane in going):
+            watch.pause_while_stalled({end for lane in going if not lane.finished for end in lane.ends})
+    else:
+        watch.pause_while_stalled({end for lane in active for end in lane.ends})
+        _exchange(going, transport, pace)
 
 
 def _in_turn(lanes: Sequence[_Lane]) -> list[_Lane]:
@@ -219,6 +249,7 @@ class _Lane:
     batch: BatchSize
     without_slots: set[Seat]
     is_far: bool
+    width: int
     failed: dict[MigrateSlots, Failure] = field(default_factory=dict)
     moved: int = 0
     keys: int = 0
@@ -285,7 +316,7 @@ class _Lane:
     def _commands(self) -> dict[Seat, Sequence[Command]]:
         step = self.moves[0]
         if self._stage == "open":
-            self._window = [*self._left.take(1 if step.target in self.without_slots else WINDOW)]
+            self._window = [*self._left.take(1 if step.target in self.without_slots else self.width)]
             return {step.target: _set_slots(self._window, SlotMark.IMPORTING, step.node_id)}
         if self._stage == "mark":
             return {step.node: _set_slots(self._window, SlotMark.MIGRATING, step.target_id)}

@@ -134,9 +134,9 @@ class PhaseSender:
             context.clock,
             context.security.login,
             context.progress,
+            nodes=self._before.nodes,
             replicas=replicas,
             primaries=self._owners_to_tell(),
-            without_slots=[seat for seat, node in self._before.nodes.items() if not node.slots],
             bytes_per_second=context.bytes_per_second,
         )
         for ended, why in failed.items():
