@@ -122,7 +122,7 @@ def deployed(keys: int, *words: str) -> float:
                 raise BenchmarkError(f"{words[0]}: {ran.text[-800:]}")
             wait_for(lambda: sum(client(port, CANARY).dbsize() for port in ports) == 2 * keys, "it has all keys")
         finally:
-            site.shardwright("remove", ".", "--data", "confirm_data=bench")
+            site.shardwright("remove", ".", "--data", "delete_data=bench")
     return ran.wall
 
 

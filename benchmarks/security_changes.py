@@ -83,7 +83,7 @@ def one_round() -> Iterator[tuple[str, Told]]:
                 require_kept(told, port, ca)
                 yield change, told
         finally:
-            home.run("remove", "--data", "confirm_data=changes")
+            home.run("remove", "--data", "delete_data=changes")
 
 
 def changes(files: Path) -> Iterator[tuple[str, str, str, str]]:

@@ -46,7 +46,7 @@ rules:
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
-  # delete: for `remove --data confirm_data=NAME`, and to replace members of dead nodes. get, patch: to enlarge and label.
+  # delete: for `remove --data delete_data=NAME`, and to replace members of dead nodes. get, patch: to enlarge and label.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, get, patch, delete]

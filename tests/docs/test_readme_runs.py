@@ -98,7 +98,7 @@ def checkout(tmp_path: Path) -> Iterator[Checkout]:
     with block(6, FOUR_DIGITS) as ports:
         made = Checkout(tmp_path / "shardwright", ports[0])
         yield made
-        done = made.run("pyinfra -y inventories/local/inventory.py deploy/remove.py --data confirm_data=local")
+        done = made.run("pyinfra -y inventories/local/inventory.py deploy/remove.py --data delete_data=local")
         assert done.returncode == 0, done.stdout
         assert made.listening() == []
 

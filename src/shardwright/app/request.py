@@ -51,6 +51,7 @@ class Request:
     identity: Path | None = None
     signers: Path | None = None
     server: Path | None = None
+    delete_data: str | None = None
     confirm_data: str | None = None
     keep: int | None = None
     drill: DrillKind = DrillKind.PROCESS
@@ -82,6 +83,11 @@ class Request:
     source_cert: Path | None = None
     source_key: Path | None = None
     servers: tuple[str, ...] = ()
+
+    @property
+    def deletes_data(self) -> bool:
+        """Whether a removal deletes the data, too. The option has two names."""
+        return self.delete_data is not None or self.confirm_data is not None
 
     @property
     def chooses_keys(self) -> bool:

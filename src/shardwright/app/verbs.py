@@ -280,7 +280,7 @@ VERBS: Mapping[Command, Verb] = {
     Command.STATUS: Verb("status", (), preview=Dry.SKIPS, lock=Lock.NEVER, login=Login.IF_GIVEN),
     Command.REMOVE: Verb(
         "remove",
-        ("allow", "confirm_data", "reports"),
+        ("allow", "delete_data", "confirm_data", "reports"),
         "remove:remove",
         ends=("restore-not-empty",),
         function="remove",
@@ -288,7 +288,7 @@ VERBS: Mapping[Command, Verb] = {
             "Remove a cluster.",
             (
                 "To stop running servers and keep their saved data, add --allow stops-servers. To delete the data too, add "
-                "--confirm-data NAME with the cluster's name.",
+                "--delete-data NAME with the cluster's name.",
             ),
             runs_script=True,
         ),

@@ -59,7 +59,7 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
 
     kept = local.run("remove", "--data", "allow=stops-servers")
     assert kept.code == 0, kept
-    assert f"confirm_data={local.name}" in kept.out
+    assert f"delete_data={local.name}" in kept.out
     left = [p for p in local.base.rglob("*") if p.is_file()]
     assert {p.relative_to(local.base).parts[0] for p in left} == {"data", "log"}
     assert all((local.base / f"log/{local.name}/{port}.log").stat().st_size for port in local.ports)
@@ -71,7 +71,7 @@ def test_deploy_repeat_remove_and_deploy_with_the_old_data(local: Local) -> None
 
     assert local.run().proved
     assert "yes" in [reads(client("127.0.0.1", port), "kept") for port in local.ports]
-    gone = local.run("remove", "--data", f"confirm_data={local.name}")
+    gone = local.run("remove", "--data", f"delete_data={local.name}")
     assert gone.code == 0, gone
     assert list(local.base.rglob("*")) == []
     misspelt = local.run("remove", "--data", "confirm=yes")

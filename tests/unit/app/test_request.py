@@ -26,12 +26,18 @@ def refused(command, **given):
     return f"{caught.value.exit_code} {caught.value}"
 
 
-def test_data_goes_by_the_name_of_the_cluster_alone():
-    assert read(Command.REMOVE).confirm_data is None
-    assert read(Command.REMOVE, confirm_data="lab").confirm_data == "lab"
+@pytest.mark.parametrize("option", ["delete_data", "confirm_data"])
+def test_data_goes_by_the_name_of_the_cluster_alone(option):
+    assert not read(Command.REMOVE).deletes_data
+    assert read(Command.REMOVE, **{option: "lab"}).deletes_data
     for other in ("another", "", True):
-        assert "[confirmation-differs]" in refused(Command.REMOVE, confirm_data=other)
-    assert read(Command.DEPLOY, confirm_data="lab").confirm_data is None
+        assert "[confirmation-differs]" in refused(Command.REMOVE, **{option: other})
+    assert not read(Command.DEPLOY, **{option: "lab"}).deletes_data
+
+
+@pytest.mark.parametrize(("new", "old"), [("lab", "another"), ("another", "lab")])
+def test_a_right_name_does_not_make_up_for_a_wrong_one(new, old):
+    assert "[confirmation-differs]" in refused(Command.REMOVE, delete_data=new, confirm_data=old)
 
 
 def test_what_is_kept():

@@ -57,6 +57,12 @@ def test_seconds_are_digits() -> None:
         assert caught.value.code == "seconds-unreadable"
 
 
+def test_the_users_own_names_may_resemble_delete_data() -> None:
+    check_names(["delete", "delete_db"], {"delete_data"})
+    with pytest.raises(SpecError, match="delete_data"):
+        check_names(["delete-data"], {"delete_data"})
+
+
 def test_a_name_that_is_nearly_ours_is_refused_and_others_are_not() -> None:
     check_names(["restart", "ssh_user", "environment", "team"], {"restart", "confirm_data"})
     words = {

@@ -62,7 +62,7 @@ class HostRemoval(Job[HostChange]):
 
     @property
     def _with_data(self) -> bool:
-        return self.hosts.session.request.confirm_data is not None
+        return self.hosts.session.request.deletes_data
 
     def _phases(self, stages: Sequence[Removal]) -> tuple[Phase[HostChange], ...]:
         phases = (self.hosts.phase(stage.value, partial(self._changes, stage)) for stage in stages)

@@ -70,7 +70,7 @@ class PodPower:
         """See `Power.require_stoppable`."""
         if pods_of(self.platform.spec).empty_dir:
             text = "these pods have no volume claims, so a stop would keep nothing that a start could use"
-            removal = f"shardwright remove {ENVIRONMENT} --data confirm_data={self.platform.spec.name}"
+            removal = f"shardwright remove {ENVIRONMENT} --data delete_data={self.platform.spec.name}"
             hint = f"{removal}  ends them, and deletes their keys; a deploy makes new, empty ones"
             raise PlanError("option-refused", text, hint=hint)
         sets = read_sets(self.platform.api, self.platform.spec.name)

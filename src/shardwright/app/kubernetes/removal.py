@@ -76,11 +76,11 @@ class PodRemoval(Job[DeleteObject]):
         elif self._with_data:
             notes.append("Volumes with the reclaimPolicy Retain still have their data. To find them: kubectl get pv")
         else:
-            notes.append(f"Volumes and their data stay; to delete them: --data confirm_data={self.platform.spec.name}")
+            notes.append(f"Volumes and their data stay; to delete them: --data delete_data={self.platform.spec.name}")
 
     @property
     def _with_data(self) -> bool:
-        return self.session.request.confirm_data is not None
+        return self.session.request.deletes_data
 
     def _stop_hazards(self) -> Iterator[Hazard]:
         spec, running = self.session.environment.spec, self.platform.running()
@@ -89,7 +89,7 @@ class PodRemoval(Job[DeleteObject]):
         names = ", ".join(seat.name for seat in running)
         text = f"the removal would stop servers of {spec.name} that may serve clients: {names}"
         if not (spec.persistence.aof or spec.persistence.save):
-            hint = f"to delete them anyway: --data confirm_data={spec.name}"
+            hint = f"to delete them anyway: --data delete_data={spec.name}"
             raise PlanError("confirmation-differs", f"{text}; their keys are only in memory", hint=hint)
         refuse_hidden_keys(self.session, running)
         yield Hazard(HazardKind.STOPS_SERVERS, names, text)

@@ -61,8 +61,10 @@ def check_names(given: Iterable[str], known: Collection[str]) -> None:
         if name in known:
             continue
         word = name.replace("-", "_").lower()
-        begun = sorted(other for other in known if other.startswith(f"{word}_"))
-        if near := begun or difflib.get_close_matches(word, known, n=1, cutoff=0.8):
+        # Users' scripts may have a `delete` or `delete_db` of their own. And a mistyped `delete_data` only keeps the data.
+        ours = [other for other in known if other != "delete_data" or other == word]
+        begun = sorted(other for other in ours if other.startswith(f"{word}_"))
+        if near := begun or difflib.get_close_matches(word, ours, n=1, cutoff=0.8):
             problems.append(Problem("data-unknown", "", repr(name[:60]), " or ".join(near)))
     if problems:
         raise SpecError(problems, file="--data")

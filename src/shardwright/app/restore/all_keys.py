@@ -100,7 +100,7 @@ def shards_to_fill(
         begun = unfinished_restore(shards, transport)
         if begun not in ("", backup.name):
             text = f"the cluster holds a part of the backup {begun}, and {backup.name} would be mixed with it"
-            remove = f"shardwright remove {ENVIRONMENT} --data confirm_data={session.environment.spec.name}"
+            remove = f"shardwright remove {ENVIRONMENT} --data delete_data={session.environment.spec.name}"
             hint = f"{finish_restore(begun)}  or give up its data: {remove}"
             raise PlanError("restore-unfinished", text, hint=hint)
         if not (begun or closed):

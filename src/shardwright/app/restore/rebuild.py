@@ -200,7 +200,7 @@ def _needs_backup(session: Session) -> bool:
     name = session.environment.spec.name
     hint = (
         f"to keep it as it is: shardwright deploy {ENVIRONMENT}  To delete it first: shardwright remove {ENVIRONMENT} "
-        f"--data confirm_data={name}  To write into it while clients can log in: shardwright restore {ENVIRONMENT} "
+        f"--data delete_data={name}  To write into it while clients can log in: shardwright restore {ENVIRONMENT} "
         "--from DIRECTORY --allow serves-partial-data"
     )
     raise PlanError("restore-not-empty", f"{name} exists already: {found}", hint=hint)

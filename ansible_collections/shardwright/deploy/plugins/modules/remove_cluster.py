@@ -20,8 +20,11 @@ options:
     description: Hazards that you allow, by name. The error message tells you the name.
     type: list
     elements: str
+  delete_data:
+    description: Delete the data, too. To confirm, give the cluster's name.
+    type: str
   confirm_data:
-    description: The cluster's name, to delete its data, too.
+    description: Older name of delete_data.
     type: str
   reports:
     description: "Directory of the reports. Default: reports."

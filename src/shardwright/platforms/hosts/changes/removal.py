@@ -94,7 +94,7 @@ def leftovers(blueprint: Blueprint, state: HostState, *, with_data: bool, remove
         return
     left = [i.data for i in blueprint.instances if state.path(i.data).kind == "directory"]
     if not with_data and (left := [*left, *_log_directories(blueprint, state)]):
-        again = f"the same command with --data confirm_data={blueprint.cluster}"
+        again = f"the same command with --data delete_data={blueprint.cluster}"
         saved_files = {name for server in blueprint.servers for name in state.data_of(server.name).held}
         what = "data and logs" if saved_files - {"nodes.conf"} else "no keys are saved here; other files and logs"
         yield f"{what} are left in {', '.join(left)}; to delete them: {again}"

@@ -129,7 +129,7 @@ def _half_restored(who: str, cluster: str, state: HostState) -> ShardwrightError
         "restore-unfinished",
         f"{who}: {', '.join(state.restoring)} keeps clients out, because a restore has not ended",
         hint=f"end it: shardwright deploy {ENVIRONMENT} --data from_backup=DIRECTORY  or give up its data: "
-        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}",
+        f"shardwright remove {ENVIRONMENT} --data delete_data={cluster}",
     )
 
 

@@ -71,7 +71,7 @@ def rebuild_hint(cluster: str) -> str:
     return (
         "To change it, rebuild from a backup. With the old cluster.yml, deploy if the servers are stopped, stop the "
         f"clients, and run:  shardwright backup create {ENVIRONMENT} --to moving  and if that succeeds:  "
-        f"shardwright remove {ENVIRONMENT} --data confirm_data={cluster}  Then with the new file, and the folder that "
+        f"shardwright remove {ENVIRONMENT} --data delete_data={cluster}  Then with the new file, and the folder that "
         f"the backup has printed:  shardwright deploy {ENVIRONMENT} --data from_backup=moving/FOLDER  "
         f"(without a password: deploy, then  shardwright restore {ENVIRONMENT} --from moving/FOLDER "
         "--allow serves-partial-data)"

@@ -17,8 +17,11 @@ argument_specs:
         description: Hazards that you allow, by name. The error message tells you the name.
         type: list
         elements: str
+      shardwright_delete_data:
+        description: Delete the data, too. To confirm, give the cluster's name.
+        type: str
       shardwright_confirm_data:
-        description: The cluster's name, to delete its data, too.
+        description: Older name of delete_data.
         type: str
       shardwright_reports:
         description: "Directory of the reports. Default: reports."

@@ -196,7 +196,7 @@ def _refuse_without_servers(
     """Raise an error if there are keys for these unowned slots, because no server can take them unseen."""
     if not owners:
         hint = (
-            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data confirm_data={name}  "
+            f"remove the empty servers:  shardwright remove {ENVIRONMENT} --data delete_data={name}  "
             "then restore without loses-shard"
         )
         raise PlanError("no-shard-left", "no server owns a slot, so there is no cluster to repair", hint=hint)

@@ -57,6 +57,6 @@ def refuse_half_restored(api: Api, spec: ClusterSpec) -> None:
     if not is_restoring(spec.security) and is_closed(api, spec.name):
         hint = (
             f"end it: shardwright restore {ENVIRONMENT} --from DIRECTORY  or give up its data: "
-            f"shardwright remove {ENVIRONMENT} --data confirm_data={spec.name}"
+            f"shardwright remove {ENVIRONMENT} --data delete_data={spec.name}"
         )
         raise PlanError("restore-unfinished", f"{spec.name} keeps clients out: a restore has not ended", hint=hint)
