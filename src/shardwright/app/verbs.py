@@ -202,13 +202,16 @@ VERBS: Mapping[Command, Verb] = {
     Command.DEPLOY: replace(
         _DEPLOY,
         meanings={
-            "into": "With from_backup: what gets the data, new (the default) or lost-shards.",
+            "into": "With a backup: what gets the data, new (the default) or lost-shards.",
             "out": "In check mode, save the plan to this file.",
         },
         function="cluster",
         subcommand=Subcommand(
-            "Deploy or change a cluster as cluster.yml says, and prove it.",
-            ("The same as: pyinfra -y inventories/ENVIRONMENT/inventory.py deploy/cluster.py",),
+            "Make everything match cluster.yml, and prove it.",
+            (
+                "On hosts, if cluster.yml has an inventory.py beside it, this runs: "
+                "pyinfra -y inventories/ENVIRONMENT/inventory.py deploy/cluster.py",
+            ),
             runs_script=True,
         ),
         role=Role(
@@ -257,7 +260,7 @@ VERBS: Mapping[Command, Verb] = {
         checks_hosts=True,
         function="verify",
         subcommand=Subcommand(
-            "Ask every node for its view, and prove the cluster. Write and delete only one test key in each shard.",
+            "Prove that the cluster works. Write and delete only one test key in each shard.",
             ("The hosts are checked, too, if ssh works.",),
         ),
     ),
@@ -285,7 +288,7 @@ VERBS: Mapping[Command, Verb] = {
         ends=("restore-not-empty",),
         function="remove",
         subcommand=Subcommand(
-            "Remove a cluster.",
+            "Remove a cluster, and optionally its data.",
             (
                 "To stop running servers and keep their saved data, add --allow stops-servers. To delete the data too, add "
                 "--delete-data NAME with the cluster's name.",
@@ -309,7 +312,7 @@ VERBS: Mapping[Command, Verb] = {
         meanings={"keep": "How many unused versions of the engine stay. Default: 1."},
         function="prune",
         subcommand=Subcommand(
-            "Remove unused versions of the bundled engine from the hosts, except the newest.", runs_script=True
+            "Remove unused bundled engines from the hosts. The newest of them stays.", runs_script=True
         ),
         role=Role(
             "prune_engines",
@@ -326,8 +329,11 @@ VERBS: Mapping[Command, Verb] = {
         "drill:drill",
         function="drill",
         subcommand=Subcommand(
-            "In staging: break something, and measure what clients notice.",
-            ("For example, to lose a host:  --drill host --confirm-drill NAME",),
+            "Kill real servers to test a failover. Use it in staging: it measures what clients notice.",
+            (
+                "For example, to lose a host:  --drill host --confirm-drill NAME",
+                "To test a backup without touching the servers, use `backup drill`.",
+            ),
             runs_script=True,
         ),
         role=Role(
@@ -348,7 +354,7 @@ VERBS: Mapping[Command, Verb] = {
         supervises=True,
         function="restart",
         subcommand=Subcommand(
-            "Restart servers one after the other, while clients are served.",
+            "Restart servers one at a time. Clients are served meanwhile.",
             (
                 "SERVER is a server (cache-1:6379, or a pod), a Sentinel (cache-1:6379/sentinel), or a host. The "
                 "default is all. A primary hands over to a replica first.",
@@ -372,7 +378,7 @@ VERBS: Mapping[Command, Verb] = {
         all_hosts=True,
         function="stop",
         subcommand=Subcommand(
-            "Stop all servers, without a failover and without losing a write.",
+            "Stop all servers without losing a write. There is no failover.",
             ("It needs --allow stops-servers. The servers stay stopped, also after a reboot, until you start them.",),
         ),
         role=Role(
@@ -391,7 +397,7 @@ VERBS: Mapping[Command, Verb] = {
         ends=("deployment-stopped",),
         function="start",
         subcommand=Subcommand(
-            "Start stopped servers with the same primaries, and prove them.", ("It changes no configuration.",)
+            "Start stopped servers, and prove them. The primaries stay the same.", ("It changes no configuration.",)
         ),
         role=Role(
             "start_servers",
@@ -415,7 +421,7 @@ VERBS: Mapping[Command, Verb] = {
         meanings={"start_over": "Do all hosts again, even those that an interrupted run has finished."},
         function="reboot",
         subcommand=Subcommand(
-            "Patch and reboot the hosts, one at a time, while clients are served.",
+            "Patch and reboot the hosts, one at a time. Clients are served meanwhile.",
             (
                 "For example:  --run 'apt-get update; apt-get -y upgrade' --if-needed",
                 "After an interruption, the same command continues with the hosts that are left.",

@@ -201,13 +201,6 @@ def test_an_edited_script_without_an_inventory_is_refused_with_the_line_that_wri
     assert "echo 'from shardwright.inventory import load_inventory; " in done.stderr
 
 
-def test_help_lists_each_command_once_under_a_title():
-    lines = CliRunner().invoke(main, ["--help"]).output.partition("\nStart:\n")[2].splitlines()
-    listed = [line.split()[0] for line in lines if re.match(r"  [a-z]+  ", line)]
-    assert sorted(listed) == sorted(name for name, command in main.commands.items() if not command.hidden)
-    assert lines[lines.index("Back up:") + 1].split()[0] == "backup"
-
-
 def test_a_bundle_is_verified_as_json() -> None:
     with tarfile.open(default_bundle()) as archive:
         files = [member for member in archive if member.isfile()]

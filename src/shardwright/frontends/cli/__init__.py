@@ -13,6 +13,7 @@ from typing import Any
 import click
 
 from shardwright.app.verbs import VERBS
+from shardwright.frontends.cli.command_list import write_commands
 from shardwright.frontends.garbage_collection import collect_rarely
 from shardwright.model.run import Command
 from shardwright.report.closed_pipe import outlive_readers
@@ -48,7 +49,8 @@ _HELP_SECTIONS = {
     "Start": ("init", "adopt", "import", "schema"),
     "Change a cluster": ("plan", "deploy", "apply", "reconcile", "remove", "prune"),
     "Stop and start": ("restart", "reboot", "stop", "start"),
-    "Check a cluster": ("status", "logs", "verify", "drift", "drill", "storage"),
+    "Check a cluster": ("status", "logs", "verify", "drift"),
+    "Test and repair": ("drill", "storage"),
     "Use a cluster": ("connect", "cli", "targets", "monitoring"),
     "Back up": ("backup", "restore"),
     "Build and look up": ("render", "bundle", "image", "chart", "ledger", "explain"),
@@ -95,16 +97,9 @@ class _Program(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's
         """Lists the commands by what they are for."""
-        width = max(map(len, self.commands))
         others = tuple(name for name in self.commands if name not in _LISTED)
-        for title, names in (_HELP_SECTIONS | {"Other commands": others}).items():
-            if not names:
-                continue
-            with formatter.section(title):
-                limit = formatter.width - width - 6
-                formatter.write_dl(
-                    [(name.ljust(width), self.commands[name].get_short_help_str(limit)) for name in names]
-                )
+        sections = _HELP_SECTIONS | {"Other commands": others}
+        write_commands(formatter, {title: [self.commands[name] for name in names] for title, names in sections.items()})
 
 
 @click.group(cls=_Program, commands=_Commands(), context_settings={"help_option_names": ["-h", "--help"]})
@@ -113,6 +108,7 @@ def main() -> None:
     """Deploy Redis and Valkey clusters, and prove that they work.
 
     ENVIRONMENT is a name under inventories/, a directory, or the path of a cluster.yml. The default is `local`.
+
     Exit codes: 0 success, 1 not proved, 2 a mistake in a file, 3 something did not answer, 4 you must decide,
     5 something failed.
     """

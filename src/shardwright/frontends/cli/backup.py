@@ -15,6 +15,7 @@ from shardwright.app.request import Into
 from shardwright.app.verbs import VERBS
 from shardwright.errors import PlanError
 from shardwright.frontends.cli.backup_schedule import Scheduled, metrics, schedule
+from shardwright.frontends.cli.command_list import CommandGroup
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 from shardwright.frontends.cli.requests import data_flag, dry_flag, flags, given_options, json_flag, run_here, show
 from shardwright.model.backup_place import Place, is_remote, read_remote, require_directory
@@ -53,7 +54,7 @@ _server_option = click.option(
 )
 
 
-class _Backup(click.Group):
+class _Backup(CommandGroup):
     """A group that also accepts an environment as its first word."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -91,7 +92,7 @@ def backup() -> None:
 @flags(Command.BACKUP, without=("to", "reports"))
 @exits_with_code
 def create(environment: str, dry: bool, **options: Any) -> None:
-    """Copy a snapshot of every shard to a new folder in DIR. Clients can go on writing."""
+    """Back up all shards; --keep deletes old backups. Each backup is a new folder. Clients can go on writing."""
     request = parse_request(Command.BACKUP, given_options(options), dry=dry)
     loaded = read_environment(find_file(environment))
     show(run_here(loaded, request, records=False), loaded, request)
@@ -102,7 +103,7 @@ def create(environment: str, dry: bool, **options: Any) -> None:
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @exits_with_code
 def list_backups(directory: Place, as_json: bool) -> None:
-    """List the backups in DIRECTORY, restic:REPOSITORY or rclone:REMOTE:PATH, the newest last."""
+    """List backups, the newest last. Give a DIRECTORY, restic:REPOSITORY or rclone:REMOTE:PATH."""
     from shardwright.backups.control.store import open_store
 
     found = [*open_store(directory).newest_first()][::-1]
@@ -158,7 +159,7 @@ def check(
     signers: Path | None,
     as_json: bool,
 ) -> None:
-    """Load the backup in FOLDER into a throw-away server on this machine, and count its keys."""
+    """Load a backup here, and count its keys. A throw-away server on this machine reads FOLDER."""
     from shardwright.app.backup.check import check_backup
     from shardwright.app.backup.chosen_set import named_set
     from shardwright.app.backup.loaded_sets import note_loaded
@@ -186,7 +187,7 @@ def check(
 @flags(Command.BACKUP_DRILL)
 @exits_with_code
 def drill(environment: str, place: Place, as_json: bool, **options: Any) -> None:
-    """Restore the newest backup into a throw-away cluster on this machine, and verify it."""
+    """Test a restore in a throw-away cluster. It runs on this machine, with the newest backup."""
     from shardwright.app.backup_drill.drill import drill_backup
 
     request = parse_request(Command.BACKUP_DRILL, given_options(options))
@@ -200,7 +201,7 @@ def drill(environment: str, place: Place, as_json: bool, **options: Any) -> None
 @click.argument("folder", metavar="FOLDER", type=_Place(file_okay=False, path_type=Path, resolve_path=True))
 @exits_with_code
 def delete(folder: Place) -> None:
-    """Delete the backup in FOLDER, but never the newest good one of a cluster. No backup may be running there."""
+    """Delete a backup, but never the newest good one. No backup may be running there."""
     from shardwright.backups.control.store import delete_backup
 
     with _progress() as progress:
@@ -224,7 +225,9 @@ def delete(folder: Place) -> None:
 @dry_flag
 @exits_with_code
 def restore(environment: str, data: tuple[str, ...], dry: bool, **options: Any) -> None:
-    """Deploy a new cluster with the data of a backup. Clients can't log in before all data is there.
+    """Restore a cluster, lost shards, or some keys.
+
+    By default, deploy a new cluster with the data of a backup. Clients can't log in before all data is there.
 
     With --into lost-shards, restore only the shards that have lost all copies. With --into running, --shard or
     --keys, write into a cluster that runs: clients see the keys arrive. With --allow adopts-mount, stale NFS mounts are

@@ -49,7 +49,7 @@ class Scheduled(click.Command):
 @click.option("--metrics", "metrics_file", type=FILE, help="Let the timers write metrics to this file.")
 @exits_with_code
 def schedule(environment: str, out: Path, image: str | None, metrics_file: Path | None) -> None:
-    """Write systemd timers or CronJobs for the backups and drills in cluster.yml. Install nothing."""
+    """Write systemd timers or CronJobs. They run the backups and drills in cluster.yml. Install nothing."""
     from shardwright.app.backup.schedule import cron_job_files, timer_files, write_files
 
     if image and metrics_file:
@@ -65,7 +65,7 @@ def schedule(environment: str, out: Path, image: str | None, metrics_file: Path 
 @click.option("--out", type=FILE, help="Replace this file, for the textfile collector of node_exporter.")
 @exits_with_code
 def metrics(environment: str, out: Path | None) -> None:
-    """Print the times of the newest backup and of the last good drill, for Prometheus."""
+    """Print or write backup metrics for Prometheus. They have the times of the newest backup and the last good drill."""
     from shardwright.app.backup.schedule import state_and_metrics, write_files
 
     state, text = state_and_metrics(read_environment(find_file(environment), passwords=False))

@@ -8,12 +8,13 @@ from typing import Any
 
 import click
 
+from shardwright.frontends.cli.command_list import CommandGroup
 from shardwright.frontends.cli.command_run import exits_with_code
 from shardwright.frontends.cli.requests import json_flag
 from shardwright.report.output import echo, echo_json
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def bundle() -> None:
     """Build bundles: engines for hosts without package repositories."""
 
@@ -46,7 +47,7 @@ def bundle() -> None:
 )
 @exits_with_code
 def bundle_build(**options: Any) -> None:
-    """Build a bundle from signed packages, with TLS and jemalloc."""
+    """Build an engine bundle from signed packages. It has TLS and jemalloc."""
     from shardwright.model.option_words import ENVIRONMENT
     from shardwright.platforms.hosts.bundle.build import BuildRequest, build_bundle
 
@@ -64,7 +65,7 @@ def bundle_build(**options: Any) -> None:
 @json_flag
 @exits_with_code
 def bundle_verify(path: Path, as_json: bool) -> None:
-    """Check every file of a bundle against its manifest."""
+    """Check a bundle's files against its manifest."""
     from shardwright.platforms.hosts.bundle.archive import verify_bundle
 
     manifest = verify_bundle(path)

@@ -31,7 +31,7 @@ from shardwright.report.output import echo
 @flags(Command.PLAN)
 @exits_with_code
 def plan(environment: str, as_json: bool, full: bool, servers_only: bool, **options: Any) -> None:
-    """Show what a deploy would change, and what that costs. Change nothing.
+    """Show what deploy would change, and its cost. Change nothing.
 
     It fails if the deploy would be refused, so give it the deploy's consents. Before the first deploy, it shows which
     server will run on which host, and which losses the cluster will survive.
@@ -56,7 +56,10 @@ def plan(environment: str, as_json: bool, full: bool, servers_only: bool, **opti
 @json_flag
 @exits_with_code
 def apply(environment: str | None, dry: bool, as_json: bool, **options: Any) -> None:
-    """Make running servers match cluster.yml, and prove them. Change no files or packages of hosts.
+    """Configure only running servers; install nothing.
+
+    It is for servers that another tool runs: it makes them match cluster.yml, and proves them. Otherwise use `deploy`,
+    which also writes their files. To preview it, use --dry or `plan --servers-only`.
 
     The servers must run: a deploy starts them. None is restarted without --restart. With --plan, leave ENVIRONMENT out,
     or give the plan's file instead. The plan is refused if anything has changed since.
@@ -80,7 +83,7 @@ def apply(environment: str | None, dry: bool, as_json: bool, **options: Any) -> 
 @flags(Command.DRIFT)
 @exits_with_code
 def drift(environment: str, as_json: bool, hosts: bool, **options: Any) -> None:
-    """List differences between cluster.yml and the servers. Change nothing."""
+    """List what differs from cluster.yml. Change nothing."""
     request = replace(parse_request(Command.DRIFT, given_options(options)), with_hosts=hosts)
     loaded = read_environment(find_file(environment))
     show(run_here(loaded, request, as_json=as_json), loaded, request, as_json=as_json)

@@ -29,7 +29,7 @@ class _WithTopics(click.Command):
 @click.argument("code", metavar="CODE|TOPIC")
 @exits_with_code
 def explain(code: str) -> None:
-    """Explain an error code, or print a page of the manual.
+    """Explain an error code, or print a manual page.
 
     For example: majority-lost, growing, or a link from a page, such as growing.md#replace-a-lost-host
     """

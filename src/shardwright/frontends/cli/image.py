@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from shardwright.frontends.cli.command_list import CommandGroup
 from shardwright.frontends.cli.command_run import exits_with_code
 from shardwright.report.output import echo
 
@@ -14,7 +15,7 @@ _NAME = r"(localhost|[\w-]+(\.[\w-]+)+|[\w-]+(?=:))(:\d+)?(/[a-z0-9]+([._-]+[a-z
 """A full name of an image. The kubelet completes a short one, and then does not find what was imported under it."""
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def image() -> None:
     """Build images for Kubernetes without a registry."""
 
@@ -35,7 +36,7 @@ def image() -> None:
 )
 @exits_with_code
 def image_build(out: Path, bundles: tuple[Path, ...], busybox: Path | None) -> None:
-    """Write an engine as an OCI archive and print the image's name and digest."""
+    """Write an engine as an OCI archive. Print the image's name and digest."""
     from shardwright.app.kubernetes.engine_image import build_image, write_archive
 
     built = build_image(bundles or (None,), busybox)
@@ -67,7 +68,7 @@ def image_build(out: Path, bundles: tuple[Path, ...], busybox: Path | None) -> N
 def image_tool(
     out: Path, name: str | None, project: Path | None, programs: tuple[str, ...], cache: Path | None
 ) -> None:
-    """Write shardwright itself as an OCI archive and print the image's name and digest.
+    """Write shardwright itself as an OCI archive. Print the image's name and digest.
 
     The reconciler and scheduled backups run this image. It is made of this machine's Python and this installation.
     """

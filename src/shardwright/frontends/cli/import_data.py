@@ -22,7 +22,7 @@ from shardwright.model.run import Command
 @dry_flag
 @exits_with_code
 def import_data(environment: str, dry: bool, **options: Any) -> None:
-    """Copy the data of other servers into a deployment that runs, and compare every key.
+    """Copy keys from other servers or RDB files. The deployment must be running. Every key is compared.
 
     Before the first write, it names all that does not fit: types, databases, memory, and keys that exist.
     """

@@ -6,12 +6,13 @@ from pathlib import Path
 
 import click
 
+from shardwright.frontends.cli.command_list import CommandGroup
 from shardwright.frontends.cli.command_run import exits_with_code
 from shardwright.frontends.cli.requests import json_flag
 from shardwright.report.output import echo, echo_json
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def ledger() -> None:
     """Check the record of all runs."""
 
@@ -21,7 +22,10 @@ def ledger() -> None:
 @json_flag
 @exits_with_code
 def verify(file: Path, as_json: bool) -> None:
-    """Check that each line of FILE holds the sha256 of the line before. Default: reports/ledger.jsonl."""
+    """Check the record of all runs.
+
+    Each line of FILE must hold the sha256 of the line before. Default: reports/ledger.jsonl.
+    """
     from shardwright.report.ledger_chain import verify_ledger
 
     chain = verify_ledger(file)

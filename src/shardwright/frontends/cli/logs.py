@@ -58,7 +58,7 @@ def _check_lines(_context: click.Context, _option: click.Parameter, text: str | 
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object for each line.")
 @exits_with_code
 def logs(words: tuple[str, ...], since: int, lines: str | None, follow: bool, as_json: bool) -> None:
-    """Show the logs of servers and Sentinels, merged by time.
+    """Show server and Sentinel logs, merged by time.
 
     SERVER is a name such as cache-1:6379 or cache-1:6379/sentinel, or a host. Without it, you get all. Exit code 3 if a
     log can't be read; the others are shown.

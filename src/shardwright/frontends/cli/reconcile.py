@@ -40,7 +40,7 @@ from shardwright.report.output import echo
 )
 @exits_with_code
 def reconcile(environment: str, allow: Sequence[str], interval: int, listen: str, keep_old_password: int) -> None:
-    """Keep a cluster on Kubernetes as cluster.yml says, until you stop this.
+    """Deploy continuously on Kubernetes. It runs until you stop it.
 
     It deploys when cluster.yml, a Secret or a pod changes, and on a timer. It reports in the ConfigMap NAME-status.
     """

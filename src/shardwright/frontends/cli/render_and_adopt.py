@@ -21,7 +21,9 @@ from shardwright.report.output import echo, echo_data
 )
 @exits_with_code
 def render(environment: str, host: str | None, out: Path | None) -> None:
-    """Print the files that HOST gets (default: the first). Secrets are masked. `auto` is shown as systemd.
+    """Print a host's files, or write manifests.
+
+    The default HOST is the first. Secrets are masked. `auto` is shown as systemd.
 
     On Kubernetes: print the manifests, or write them for `kubectl apply -f DIR`. They hold no password.
     """

@@ -44,21 +44,21 @@ def flags(command: Command, *, without: Collection[str] = ()) -> Decorator:
         verb = VERBS[command]
         for name in reversed(verb.options):
             if name not in without and name not in verb.refused:
-                function = _flag(name)(function)
+                function = _flag(name, verb.meanings.get(name, OPTIONS[name].help))(function)
         return function
 
     return decorate
 
 
-def _flag(name: str) -> Decorator:
+def _flag(name: str, meaning: str) -> Decorator:
     option, word = OPTIONS[name], "--" + name.replace("_", "-")
     if default_of(name) is True:
-        return click.option(f"{word}/--no-{word.removeprefix('--')}", default=None, help=option.help)
+        return click.option(f"{word}/--no-{word.removeprefix('--')}", default=None, help=meaning)
     if not option.metavar:
-        return click.option(word, is_flag=True, default=None, help=option.help)
+        return click.option(word, is_flag=True, default=None, help=meaning)
     check = click.Path(exists=True, dir_okay=False) if option.kind.must_exist else None
     repeats = option.kind.type == "list"
-    return click.option(word, type=check, metavar=option.metavar, multiple=repeats, help=option.help)
+    return click.option(word, type=check, metavar=option.metavar, multiple=repeats, help=meaning)
 
 
 def given_options(options: Mapping[str, Any], data: Sequence[str] = ()) -> dict[str, object]:

@@ -9,7 +9,7 @@ from shardwright.report.output import echo_json
 
 @click.command()
 def schema() -> None:
-    """Print the JSON Schema of cluster.yml, for editors.
+    """Print cluster.yml's JSON Schema, for editors.
 
     shardwright schema > cluster.schema.json, and as first line of a cluster.yml:
     # yaml-language-server: $schema=../../cluster.schema.json

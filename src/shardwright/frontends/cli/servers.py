@@ -44,7 +44,7 @@ def _session(environment: str, *, passwords: bool = True) -> Iterator[Session]:
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @exits_with_code
 def status(environment: str, as_json: bool) -> None:
-    """Show each server with its shard, role, lag, keys and memory. Exit code 1 if something is wrong."""
+    """Show each server's role, lag, keys and memory. Exit code 1 if something is wrong."""
     from shardwright.app.health.status import status as look
     from shardwright.report.json_document import status_json
     from shardwright.report.status_text import status_advice, status_text
@@ -67,7 +67,7 @@ def status(environment: str, as_json: bool) -> None:
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @exits_with_code
 def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> None:
-    """Print what clients need: the URL of each node of a cluster, or of each Sentinel and the primary's name."""
+    """Print the URLs for clients. With Sentinels, print their URLs and the primary's name."""
     from shardwright.app.clients.connect import client_of, observed_connection
 
     with _session(environment, passwords=reveal) as session:
@@ -105,7 +105,7 @@ def connect(environment: str, name: str | None, reveal: bool, as_json: bool) -> 
 @environment_argument
 @exits_with_code
 def targets(environment: str) -> None:
-    """Print where Prometheus finds the exporters, as JSON for file_sd_configs."""
+    """Print the exporters' addresses for Prometheus. The output is JSON for file_sd_configs."""
     from shardwright.app.prometheus.targets import targets as find
 
     with _session(environment) as session:
@@ -119,7 +119,7 @@ def targets(environment: str) -> None:
 @click.option("--force", is_flag=True, help="Overwrite files that you wrote or edited.")
 @exits_with_code
 def monitoring(environment: str, out: Path, force: bool) -> None:
-    """Write dashboards for Grafana, and alert rules and targets for Prometheus. Install nothing.
+    """Write dashboards, alert rules and targets. They are for Grafana and Prometheus. Install nothing.
 
     Several deployments can share the directory. Run it again after you add or remove servers on hosts.
     """

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from shardwright.app.options.parse_request import parse_request
+from shardwright.frontends.cli.command_list import CommandGroup
 from shardwright.frontends.cli.command_run import environment_argument, exits_with_code, find_file, read_environment
 from shardwright.frontends.cli.requests import dry_flag, flags, given_options, run_here
 from shardwright.model.option_words import ENVIRONMENT
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 TITLES = ("host", "use", "verdict", "path", "median write", "slowest 1 %", "free", "mounted")
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def storage() -> None:
     """Check where servers keep their data, and where backups go; repair NFS mounts."""
 
@@ -60,7 +61,7 @@ def check(environment: str, as_json: bool) -> None:
 @dry_flag
 @exits_with_code
 def remount(environment: str, dry: bool, **options: Any) -> None:
-    """Repair stale NFS mounts: let replicas take over, kill the servers there, and mount again. Then deploy."""
+    """Kill servers on stale NFS mounts, and remount. Replicas take over first. Then deploy."""
     request = parse_request(Command.REMOUNT, given_options(options), dry=dry)
     loaded = read_environment(find_file(environment))
     outcome = run_here(loaded, request)

@@ -51,7 +51,7 @@ options:
     description: Restore this backup, or the newest one in this directory.
     type: path
   into:
-    description: "With from_backup: what gets the data, new (the default) or lost-shards."
+    description: "With a backup: what gets the data, new (the default) or lost-shards."
     type: str
   identity:
     description: Private key that decrypts the backup.

@@ -48,7 +48,7 @@ argument_specs:
         description: Restore this backup, or the newest one in this directory.
         type: path
       shardwright_into:
-        description: "With from_backup: what gets the data, new (the default) or lost-shards."
+        description: "With a backup: what gets the data, new (the default) or lost-shards."
         type: str
       shardwright_identity:
         description: Private key that decrypts the backup.
