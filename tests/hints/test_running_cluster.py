@@ -205,7 +205,7 @@ CASES = {
         "confirmation-differs",
         nothing,
         f"shardwright remove {HERE} --data confirm_data=other",
-        "--delete-data",
+        "--confirm-data",
         keys_are_gone,
     ),
 }

@@ -129,7 +129,7 @@ def check_confirmations(request: Request, spec: ClusterSpec) -> None:
     for option, name in (("delete_data", request.delete_data), ("confirm_data", request.confirm_data)):
         if name not in (None, spec.name):
             text = f"{option} is {name!r}, and this cluster is {spec.name!r}"
-            raise PlanError("confirmation-differs", text, hint=f"to delete its data: --data delete_data={spec.name}")
+            raise PlanError("confirmation-differs", text, hint=f"to delete its data: --data {option}={spec.name}")
     if request.command is Command.DRILL and request.confirm_drill != spec.name:
         found = "without a consent" if request.confirm_drill is None else f"confirm_drill is {request.confirm_drill!r}"
         hint = f"drills disrupt clients, so use staging; to confirm: --data confirm_drill={spec.name}"
