@@ -80,7 +80,7 @@ def check_out(version, code=CODE):
 
 
 def write_project(project, commands):
-    project.init(more="tls: true\n" if (CODE / "docs/tls.md").exists() else "")
+    project.init(more="tls: true\n" if any(CODE.glob("docs/**/tls.md")) else "")
     hosts = [word for n in (1, 2, 3) for word in ("--host", f"cache-{n}=192.0.2.{n}@zone-{n}")]
     project.shardwright("init", "fleet", "--engine", "valkey", *hosts)
     if not (project.directory / "deploy").exists():  # 0.1.0 was used from a checkout
