@@ -242,6 +242,7 @@ def test_clients_keep_their_channels_on_a_server_that_refuses_greetings(tmp_path
             assert primary.publish(channel, "news") == 0
         with pytest.raises(redis.exceptions.NoPermissionError):
             primary.publish("__sentinel__:hello", "")
+        assert {(one["reason"], one["object"]) for one in primary.acl_log()} == {("channel", "__sentinel__:hello")}
         assert f"end the interrupted failover on here:{machine.ports[0]}" in machine.planned()
         machine.kill(machine.primary())
         wait_for(lambda: machine.primary() in machine.ports[1:], "a failover", limit=LIMIT)

@@ -141,6 +141,8 @@ def test_a_promoted_replica_has_the_lead(machine, old_primary):
     count_earlier_elections(machine)
     kill(machine, site(old, third) if old_primary == "silent" else [old + 20_000, *site(third)])
     await_cut_off(machine, near)
+    if old_primary == "silent":  # by itself, Valkey 9 takes no replica after ten times `down_after`
+        wait_for(lambda: machine.at(near).info()["master_link_down_since_seconds"] > 25, "the link is old", 120)
     mode = machine.environment.mode
     heir = next(seat for seat in mode.topology.nodes if seat.name == f"here:{near}")
 

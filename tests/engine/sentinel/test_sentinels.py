@@ -222,13 +222,14 @@ def test_restarted_sentinels_fail_over_with_their_own_user(machine: Machine) -> 
     for port in machine.sentinel_ports:
         machine.kill(port)
     machine.start()
-    target = machine.ports[2]
+    old_primary, target = machine.ports[0], machine.ports[2]
     machine.deploy(primary=f"here:{target}")
     for port in machine.running:
         assert {one["user"] for one in machine.at(port).client_list() if one["name"].startswith("sentinel-")} == {
             "watch"
         }
-        assert [one for one in machine.at(port).acl_log() if one["username"] == "watch"] == []
+        denied = {one["object"] for one in machine.at(port).acl_log() if one["username"] == "watch"}
+        assert denied <= ({"__sentinel__:hello"} if port == old_primary else set())  # on purpose, during its pause
     machine.kill(target)
     wait_for(lambda: machine.primary() not in (0, target), limit=FAILOVER_LIMIT)
 
