@@ -198,8 +198,7 @@ def test_a_server_without_persistence_keeps_its_keys_and_an_acl_file_gets_the_us
         assert at(port, username="new", password="secret").get("key") == "2"
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("stage", ["stopped", "copied"])
+@pytest.mark.parametrize("stage", ["stopped", pytest.param("copied", marks=pytest.mark.long)])
 def test_a_second_run_after_a_kill_keeps_what_clients_did_meanwhile(tmp_path: Path, stage: str) -> None:
     with configured(tmp_path) as servers:
         port = servers.ports[0]

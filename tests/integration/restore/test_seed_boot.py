@@ -171,16 +171,23 @@ def test_a_snapshot_that_no_server_can_load_does_not_block_another_backup(backup
     assert_back(local, backups, 4)
 
 
-def test_a_server_that_has_lost_its_mark_keeps_its_data(backups: Backups, local: Local) -> None:
+def test_after_a_kill_only_marked_servers_are_emptied_and_load_again(backups: Backups, local: Local) -> None:
     shaped(local, 4, 0)
     words = local.words("restore", "--data", f"from_backup={backups.make(local.directory)}")[1:]
     assert killed_pyinfra(local, "1:ADDSLOTS", "before", "tool", words).returncode == -9
     held = [client_of(local, port).dbsize() for port in local.ports]
-    next(local.base.rglob(f"{local.ports[1]}.seed")).unlink()
+    mark = next(local.base.rglob(f"{local.ports[1]}.seed"))
+    hidden = mark.rename(local.directory / "mark")
     refused = killed_pyinfra(local, "0", "after", "tool", words)
     assert (refused.returncode, "resets-nonempty-node" in refused.stderr) == (4, True), refused.stderr
     assert [client_of(local, port).dbsize() for port in local.ports] == held
     assert sum(held) == len(backups.contents)
+
+    hidden.rename(mark)
+    result = killed_pyinfra(local, "0", "after", "tool", words)
+    assert result.returncode == 0, result.stderr
+    assert COPIED not in result.stderr
+    assert_back(local, backups, 4)
 
 
 def client_of(local: Local, port: int) -> redis.Redis:
