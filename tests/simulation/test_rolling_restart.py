@@ -211,10 +211,10 @@ def test_a_crash_between_the_files_and_the_restart_starts_the_new_engine_and_the
     scene.judged()
 
 
-@pytest.mark.parametrize("when", [0.1, 1.0, 3.0, 6.0])
-def test_a_failover_in_the_middle_of_a_rolling_restart(when: float) -> None:
+@pytest.mark.parametrize(("when", "replicas"), [(0.1, 1), (1.0, 1), (2.0, 1), (3.0, 1), (1.0, 2), (3.0, 2)])
+def test_a_failover_in_the_middle_of_a_rolling_restart(when: float, replicas: int) -> None:
     """A server that dies on the way is started by its service manager; a primary's part goes to its replica meanwhile."""
-    scene = Scene(topology(3, 1), ("valkey", "8.1.1"), ("valkey", "9.1.2"))
+    scene = Scene(topology(3, replicas), ("valkey", "8.1.1"), ("valkey", "9.1.2"))
     helper = scene.supervisor(scene.cluster.transport())
 
     def crash() -> None:
@@ -224,8 +224,8 @@ def test_a_failover_in_the_middle_of_a_rolling_restart(when: float) -> None:
             scene.cluster.clock.after(8.0, helper.start_dead)
 
     scene.cluster.clock.after(when, crash)
-    with suppress(AssertionError, ShardwrightError):  # the watch sees the one that crashed
-        scene.roll()
+    scene.roll()
+    assert helper.restarted, "the run has ended without the crashed server"
     scene.cluster.clock.sleep(30)
     scene.roll()
     scene.judged()

@@ -101,7 +101,7 @@ def test_a_former_primary_becomes_primary_again_only_with_new_votes(tmp_path: Pa
         with asking_directly(port) as taken:
             assert evened(made) == 1
             wait_for(lambda: len(taken) > 100, "it takes writes once it leads")
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test has made three failovers within seconds")
         one = client(port)
         assert [key for key in taken if not one.exists(key)] == []
 
@@ -118,7 +118,7 @@ def test_no_vote_is_lost_to_meetings_that_close_links(tmp_path: Path, binary: Pa
         began = time.monotonic()
         assert evened(made) == 1
         assert time.monotonic() - began < 4 * NODE_TIMEOUT
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test has closed links with CLUSTER MEET")
 
 
 @releases(long=("redis-8.0",))
@@ -154,4 +154,4 @@ def test_a_replica_that_hears_of_a_failover_from_the_former_primary_follows_the_
         made.converge(transport=Watching(made, before, after))
         ports = [nodes_of(heir)[node]["port"] for node in (former_id, heir_id)]
         assert [*followed, third.role()[2]] == ports
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test has kept news from a replica")

@@ -8,7 +8,13 @@ import pytest
 from tests.kit.failures.transports import Dying, Watching
 from tests.kit.loopback.clusters import Lab, assert_kept, fill, found, lab, nodes_of, on_disk
 from tests.kit.loopback.promotions import promote_newest
-from tests.kit.loopback.slot_moves import SHORT, assert_proved_once_calm, formed, slots_by_port, wanted
+from tests.kit.loopback.slot_moves import (
+    SHORT,
+    deploy_and_check,
+    formed,
+    slots_by_port,
+    wanted,
+)
 from tests.kit.simulation.refusals import refused
 from tests.kit.waiting import wait_for
 
@@ -72,8 +78,7 @@ def test_a_primary_dies_in_a_run_its_replica_takes_over_and_the_run_is_resumed(t
         assert "bring them back" in error.hint
         assert "of the primaries" not in error.message
         made.servers[victim].start()
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert made[victim].info("replication")["role"] == "slave"
         assert len(slots_by_port(made)) == 4
         assert_kept(made, pairs)
@@ -108,8 +113,7 @@ def test_without_a_replica_nothing_is_changed_whatever_is_allowed_until_the_prim
         errors = {(f.code, f.subject) for f in made.verify().findings if f.severity is Severity.ERROR}
         assert ("node-silent", f"h{made.ports[1]}:{made.ports[1]}") in errors
         made.servers[1].start()
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)
 
 
@@ -148,6 +152,5 @@ def test_without_a_majority_no_replica_is_promoted(tmp_path: Path, lost: bool) -
         else:
             for n in gone:
                 made.servers[n].start()
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)

@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.kit.loopback.clusters import assert_kept, fill, nodes_of, on_disk
-from tests.kit.loopback.slot_moves import assert_proved_once_calm, formed, slots_by_port
+from tests.kit.loopback.clusters import assert_kept, assert_proved, fill, nodes_of, on_disk
+from tests.kit.loopback.slot_moves import formed, slots_by_port
 from tests.kit.waiting import wait_for
 
 pytestmark = pytest.mark.engine
@@ -20,11 +20,11 @@ def test_the_last_command_is_dropped_and_nothing_else(tmp_path: Path, role: str)
     with formed(tmp_path, 6, settings={"appendonly": "yes"}) as made:
         pairs = fill(made, 500)
         primary = made.ports.index(min(slots_by_port(made)))
-        assert made[primary].execute_command("WAIT", 1, 5000) == 1
         rows = nodes_of(made[primary])
         own = next(i for i, row in rows.items() if row["myself"])
         replica = next(made.ports.index(row["port"]) for row in rows.values() if row["primary"] == own)
         before = made[primary].dbsize()
+        wait_for(lambda: made[replica].dbsize() == before, "the replica has all keys", 60)
         victim = replica if role == "slave" else primary
         server = made.servers[victim]
         on_disk(made, victim)
@@ -38,7 +38,7 @@ def test_the_last_command_is_dropped_and_nothing_else(tmp_path: Path, role: str)
         assert f"Truncating the AOF {file.name} at offset" in log
         report = made.deploy()
         assert report.healthy, report.findings
-        assert_proved_once_calm(made)
+        assert_proved(made)
         left = {made[n].dbsize() for n in (primary, replica)}
         assert left == {before if role == "slave" else before - 1}
         if role == "slave":

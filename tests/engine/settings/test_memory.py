@@ -15,7 +15,7 @@ import pytest
 import redis
 from redis.crc import key_slot
 from tests.kit.loopback.clusters import Lab, assert_kept, codes, fill, found, lab
-from tests.kit.loopback.slot_moves import assert_proved_once_calm, formed, slots_by_port, wanted
+from tests.kit.loopback.slot_moves import deploy_and_check, formed, slots_by_port, wanted
 from tests.kit.simulation.refusals import refused
 from tests.kit.waiting import wait_for
 
@@ -71,8 +71,7 @@ def test_slots_are_not_moved_to_a_server_without_room(tmp_path: Path) -> None:
         assert slots_by_port(made) == before
         for n in (6, 7):
             made[n].config_set("maxmemory", 1 << 30)
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)
 
 

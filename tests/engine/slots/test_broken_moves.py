@@ -13,7 +13,15 @@ from tests.kit.failures.transports import Wrapping
 from tests.kit.loopback.clusters import Lab, assert_kept, fill, nodes_of, port_of
 from tests.kit.loopback.promotions import promote_newest
 from tests.kit.loopback.servers import Server
-from tests.kit.loopback.slot_moves import SHORT, assert_proved_once_calm, ends, formed, move_by_key, shifted, wanted
+from tests.kit.loopback.slot_moves import (
+    SHORT,
+    deploy_and_check,
+    ends,
+    formed,
+    move_by_key,
+    shifted,
+    wanted,
+)
 from tests.kit.waiting import wait_for
 
 from shardwright.adapters.clock import RealClock
@@ -80,8 +88,7 @@ def test_clients_find_all_keys_when_the_run_reports_the_silent_node(tmp_path: Pa
         with redis.RedisCluster("127.0.0.1", port, decode_responses=True) as client:
             assert [key for key, value in pairs.items() if client.get(key) != value] == []
         replace_by_an_empty_one(made, dead)
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)
 
 
@@ -101,6 +108,5 @@ def test_the_first_keys_of_a_new_shard_outlive_its_primary(tmp_path: Path, binar
             empty = made[made.servers.index(striking.victim)]
             wait_for(lambda: empty.info("replication")["connected_slaves"], "the replica asks it for a copy")
         assert promote_newest(made.topology, made.transport, RealClock()) or made.topology.product == "valkey"
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)

@@ -11,7 +11,7 @@ from redis.crc import key_slot
 from tests.kit.conditions.distance import far_streams
 from tests.kit.engines.releases import releases
 from tests.kit.failures.transports import Death, Watching
-from tests.kit.loopback.clusters import fail_over, lab
+from tests.kit.loopback.clusters import assert_proved, fail_over, lab
 from tests.kit.loopback.servers import LocalAddresses
 from tests.kit.loopback.slot_moves import (
     assert_no_slot_is_open,
@@ -83,7 +83,8 @@ class Move:
 
 
 @contextmanager
-def far_move(directory, binary, round_trip=0.01, **options):
+def far_move(directory, binary, round_trip=0.01, unrest="", **options):
+    """Without `unrest`, the cluster is whole as soon as the slots have moved: no member or role changes."""
     with formed(directory, 6, binary=binary, **options) as made:
         move, near = Move(made), made.transport
         with far_streams(round_trip) as connect, closing(RespTransport(LocalAddresses(), connect=connect)) as far:
@@ -91,7 +92,10 @@ def far_move(directory, binary, round_trip=0.01, **options):
             yield move
         made.transport = near
         move.assert_done()
-        assert_proved_once_calm(made)
+        if unrest:
+            assert_proved_once_calm(made, unrest=unrest)
+        else:
+            assert_proved(made)
 
 
 @releases("redis-7.0", long=("valkey-8.1", "redis-8.8"))
@@ -114,7 +118,7 @@ def test_a_frozen_target_does_not_block_the_source_for_each_batch_under_way(tmp_
     move_by_key(monkeypatch)
     monkeypatch.setattr("shardwright.modes.cluster.control.migration.key_by_key.MIGRATE_MS", 1_000)
     monkeypatch.setattr("shardwright.ports.WithBreaks.STALL", 0.6)
-    with far_move(tmp_path, binary, 0.004) as move, ThreadPoolExecutor(1) as pool:
+    with far_move(tmp_path, binary, 0.004, unrest="the target was frozen") as move, ThreadPoolExecutor(1) as pool:
         timeouts = []
 
         def count_timeouts():
@@ -137,7 +141,7 @@ def test_a_frozen_target_does_not_block_the_source_for_each_batch_under_way(tmp_
 @releases(long=("redis-7.0", "valkey-8.1"))
 @pytest.mark.parametrize("end", ["source", "target"])
 def test_a_failover_during_a_series_loses_no_key(tmp_path, binary, end):
-    with far_move(tmp_path, binary) as move, ThreadPoolExecutor(1) as pool:
+    with far_move(tmp_path, binary, unrest="the test made a failover") as move, ThreadPoolExecutor(1) as pool:
         made, failovers = move.made, []
         replica = made[made.ports.index(getattr(move, end).info("replication")["slave0"]["port"])]
         with writing(made.ports[2]) as told:
@@ -163,7 +167,7 @@ def test_the_open_slots_of_a_killed_run_are_finished_together(tmp_path, binary):
 
 @releases(long=("redis-7.0",))
 def test_no_series_begins_while_the_replica_of_the_target_stands_still(tmp_path, binary):
-    with far_move(tmp_path, binary, timeout="60000") as move:
+    with far_move(tmp_path, binary, unrest="a replica was frozen", timeout="60000") as move:
         made, seen = move.made, []
         replica = made.servers[made.ports.index(move.target.info("replication")["slave0"]["port"])].process
 

@@ -13,7 +13,7 @@ import redis
 from tests.kit.conditions.full_shards import CACHE, evicted, fill_cache, fill_store, share_in_use, value_of
 from tests.kit.engines.releases import releases
 from tests.kit.loopback.clusters import Lab, client, lab
-from tests.kit.loopback.slot_moves import assert_proved_once_calm, slots_by_port, wanted
+from tests.kit.loopback.slot_moves import deploy_and_check, slots_by_port, wanted
 from tests.kit.simulation.refusals import refused
 
 pytestmark = pytest.mark.engine
@@ -52,8 +52,7 @@ def test_a_full_cache_grows_and_shrinks_only_with_consent(tmp_path: Path, binary
         before = keys_of(made)
 
         made.topology = wanted(made.servers, 5, replicas)
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert sorted(bool(evicted(primary)) for primary in primaries(made)) == [False, True, True, True, True]
         grown, earlier = keys_of(made), evictions(made)
         assert len(grown) > 0.95 * len(before)  # a full source evicts for the buffers of any client
@@ -61,8 +60,7 @@ def test_a_full_cache_grows_and_shrinks_only_with_consent(tmp_path: Path, binary
         made.topology = wanted(made.servers, 3, replicas)
         error = refused(made, "hazard-not-allowed", "evicts-keys")
         assert keys_of(made) == grown
-        made.converge(allowed=["evicts-keys"])
-        assert_proved_once_calm(made)
+        deploy_and_check(made, made.context(allowed=["evicts-keys"]))
         assert len(primaries(made)) == 3
         announced = sum(
             int(each.message.split("evicts about ")[1].split()[0].replace(",", "")) for each in error.hazards
@@ -85,8 +83,7 @@ def test_a_cache_takes_more_than_its_whole_limit(tmp_path: Path, binary: Path) -
         for primary in primaries(made):
             fill_cache(primary)
         made.topology = wanted(made.servers, 3, 0)
-        made.converge(allowed=["evicts-keys", "moves-most-slots"])
-        assert_proved_once_calm(made)
+        deploy_and_check(made, made.context(allowed=["evicts-keys", "moves-most-slots"]))
         assert [0.7 < share_in_use(primary) < 1.05 for primary in primaries(made)] == [True] * 3
         assert [client(port).info("errorstats").get("errorstat_OOM") for port in made.ports] == [None] * 9
 
@@ -106,6 +103,5 @@ def test_a_full_store_grows_and_shrinks_with_a_higher_limit(tmp_path: Path, bina
         error = refused(made, "target-lacks-memory")
         enough = error.hint.split("at least ")[1].split()[0]
         made.topology = replace(made.topology, settings=(*made.topology.settings, ("maxmemory", enough)))
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert (len(primaries(made)), keys_of(made)) == (3, before)

@@ -19,6 +19,7 @@ from tests.kit.loopback.slot_moves import (
     SHIFTED,
     assert_nothing_lost,
     assert_proved_once_calm,
+    deploy_and_check,
     ends,
     formed,
     leaving_tag,
@@ -50,9 +51,9 @@ def test_a_move_under_a_limit_takes_as_long_as_its_bytes_ask_for(tmp_path: Path,
                 client.set(key, b"x" * size)
         moments: list[float] = []
         watch = Watching(made, before=lambda commands: moments.append(time.monotonic()) if moving(commands) else None)
-        made.topology = converge(shifted(made), replace(made.context(transport=watch), bytes_per_second=2**20)).topology
+        made.topology = shifted(made)
+        deploy_and_check(made, replace(made.context(transport=watch), bytes_per_second=2**20))
         assert moments[-1] - moments[0] > 0.6 * sum(values.values()) / 2**20
-        assert_proved_once_calm(made)
         with redis.RedisCluster("127.0.0.1", made.ports[0]) as client:
             assert {key: client.strlen(key) for key in values} == values
 
@@ -65,12 +66,12 @@ def test_a_source_hands_over_no_more_keys_at_once_than_it_can_delete_quickly(tmp
         tags = {slot_of(b"%d" % tag): tag for tag in range(300_000)}
         for slot in leaving:
             source.eval("for n = 1, 800 do redis.call('SET', KEYS[1] .. n, n) end", 1, f"{{{tags[slot]}}}")
-        made.topology = converge(shifted(made), made.context()).topology
+        made.topology = shifted(made)
+        deploy_and_check(made, made.context())
         jobs = source.execute_command("CLUSTER", "GETSLOTMIGRATIONS")
         ranges = [job[job.index("slot_ranges") + 1].split("-") for job in jobs]
         assert sorted(800 * (int(last) - int(first) + 1) for first, last in ranges) == [40_000, 100_000, 100_000]
         assert (source.dbsize(), target.dbsize()) == (0, 240_000)
-        assert_proved_once_calm(made)
 
 
 @pytest.mark.long
@@ -88,10 +89,9 @@ def test_large_keys_of_one_slot_go_one_at_a_time_among_many_small_ones(tmp_path:
             batches.append(sum(tag in word for c in commands if c[0] == "MIGRATE" for word in c))
 
         made.topology = shifted(made)
-        made.converge(transport=Watching(made, before=note))
+        deploy_and_check(made, made.context(transport=Watching(made, before=note)))
         assert max(batches) == 1
         assert sum(batches) == 8
-        assert_proved_once_calm(made)
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_a_move_continues_after_a_failover_of_source_or_target(tmp_path: Path, b
             made.topology = shifted(made)
             made.converge(transport=Watching(made, after=meddle))
         assert asked
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test's own failover may outlast the run")
         assert_nothing_lost(made, told, 2, least=20)  # an atomic move can be over in half a second
         assert_kept(made, pairs)
         assert not made.converge().changed
@@ -156,7 +156,7 @@ def test_a_failover_of_the_source_in_the_moment_of_handing_over_loses_nothing(tm
             made.topology = shifted(made)
             made.converge(transport=Watching(made, before=meddle))
         assert asked
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test's own failover may outlast the run")
         assert_kept(made, pairs)
         assert_nothing_lost(made, told, 2, least=20)
 
@@ -189,7 +189,7 @@ def test_a_successor_of_the_source_acknowledges_no_write_that_it_then_deletes(tm
             made.converge(transport=Watching(made, **{"after" if moment == "emptied" else "before": take_over}))
         assert writes[0].result()
         assert_kept(made, {key: "v"})
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test's own failover may outlast the run")
 
 
 @releases("redis-7.0")
@@ -214,10 +214,9 @@ def test_a_source_that_dropped_its_keys_and_follows_the_target_gets_them_again(t
         target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source.cluster("myid"))
         target.execute_command("CLUSTER SETSLOT", slot, "NODE", target.cluster("myid"))
         wait_for(lambda: source.info("replication").get("master_port") == target_port, "it follows the target")
-        made.converge()
+        deploy_and_check(made)
         assert_kept(made, pairs)
         assert source.dbsize() == heir.dbsize() > 0
-        assert_proved_once_calm(made)
 
 
 @releases("redis-7.0", long=("redis-8.0", "redis-8.8"))
@@ -252,7 +251,7 @@ def test_a_failover_of_the_source_takes_no_slots_back_from_a_slow_target(tmp_pat
             made.converge(transport=Watching(made, before=freeze))
         assert failovers[0].result()
         assert_kept(made, pairs)
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test's own failover may outlast the run")
 
 
 @pytest.mark.long
@@ -276,7 +275,7 @@ def test_slots_change_their_owner_only_after_the_source_takes_writes_again(tmp_p
             made.converge(transport=Watching(made, before=meddle))
         assert (pauses, set(waiting_clients)) == ([True], {0})
         assert_kept(made, pairs)
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test has paused the source")
 
 
 @releases("redis-7.0")
@@ -300,7 +299,7 @@ def test_a_key_whose_migrate_timed_out_and_was_done_all_the_same_is_moved(tmp_pa
             made.converge(transport=Watching(made, before=freeze))
         assert frozen
         assert made[made.ports.index(ends(made)[1])].dbsize() > target_keys
-        assert_proved_once_calm(made)
+        assert_proved_once_calm(made, unrest="the test has frozen the target")
         assert_kept(made, pairs)
         assert_nothing_lost(made, told, 2, least=20)
 
@@ -334,8 +333,7 @@ def test_a_key_that_can_not_be_moved_in_time_is_named_and_its_slot_repaired_by_t
         assert raised.value.code == "step-refused"
         assert key in raised.value.message
         assert "cluster-node-timeout" in raised.value.message
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         with redis.RedisCluster("127.0.0.1", made.ports[2]) as client:
             assert client.strlen(key) == 20_000_000
 

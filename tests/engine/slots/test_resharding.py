@@ -12,14 +12,14 @@ import pytest
 import redis
 from tests.kit.engines.releases import each_release, releases
 from tests.kit.failures.transports import Death, Dying, Fate, Watching
-from tests.kit.loopback.clusters import Lab, assert_kept, fill, found, nodes_of, on_disk, port_of
+from tests.kit.loopback.clusters import Lab, assert_kept, assert_proved, fill, found, nodes_of, on_disk, port_of
 from tests.kit.loopback.servers import Server
 from tests.kit.loopback.slot_moves import (
     SHORT,
     assert_alone_and_empty,
     assert_no_slot_is_open,
     assert_nothing_lost,
-    assert_proved_once_calm,
+    deploy_and_check,
     ends,
     formed,
     leaving_tag,
@@ -56,7 +56,7 @@ def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) 
             primary.function_load(LIBRARY.format("differing", port))
         with writing(made.ports[0], password) as told:
             made.topology = wanted(made.servers, 4)
-            made.converge()
+            deploy_and_check(made)
             grown = slots_by_port(made)
             with redis.RedisCluster("127.0.0.1", made.ports[0], password=password) as client:
                 assert {client.fcall("common", 1, key) for key in pairs} == {1}
@@ -64,13 +64,11 @@ def test_three_shards_become_four_and_three_again(tmp_path: Path, binary: Path) 
             assert [row[1] for row in newcomer.function_list()] == ["common"], (
                 "nobody knows which of the others is right"
             )
-            assert_proved_once_calm(made)
             assert not made.converge().changed
             made.topology = wanted(made.servers, 3)
-            made.converge()
+            deploy_and_check(made)
         assert all(grown[port] < before[port] for port in before), "nobody got slots but the newcomer"
         assert {len(slots) for slots in grown.values()} == {4096}
-        assert_proved_once_calm(made)
         assert not made.converge().changed
         assert_nothing_lost(made, told)
         assert_kept(made, pairs)
@@ -105,11 +103,9 @@ def test_replicas_are_added_and_taken_away(tmp_path: Path, binary: Path) -> None
     with formed(tmp_path, 9, binary=binary) as made:
         with writing(made.ports[0]) as told:
             made.topology = wanted(made.servers, 3, 2)
-            made.converge()
-            assert_proved_once_calm(made)
+            deploy_and_check(made)
             made.topology = wanted(made.servers, 3, 1)
-            made.converge()
-        assert_proved_once_calm(made)
+            deploy_and_check(made)
         assert not made.converge().changed
         assert_nothing_lost(made, told)
         gone = {s.port for s in made.servers} - {port_of(n) for n in made.topology.nodes}
@@ -144,13 +140,13 @@ def test_all_hosts_are_replaced_at_once(tmp_path: Path, binary: Path) -> None:
         pairs = fill(made)
         with writing(made.ports[0]) as told:
             made.topology = wanted(made.servers, 3, leaving=FIRST)
-            made.converge(allowed=("moves-most-slots",))
+            made.deploy(allowed=("moves-most-slots",))
         assert not made.converge().changed
         assert_alone_and_empty(made, FIRST)
         made.servers = made.servers[6:]
         made.topology = wanted(made.servers, 3)
         assert not made.converge().changed
-        assert_proved_once_calm(made)
+        assert_proved(made)
         assert_nothing_lost(made, told)
         assert_kept(made, pairs)
 
@@ -174,8 +170,7 @@ def test_a_key_by_key_move_that_dies_anywhere_is_finished(tmp_path: Path, binary
             made.topology = more if turn % 2 == 0 else even
             with pytest.raises(Death):
                 made.converge(transport=Dying(made.transport, fatal, fate))
-            made.converge()
-            assert_proved_once_calm(made)
+            deploy_and_check(made)
             assert_kept(made, pairs)
             assert_no_slot_is_open(made)
 
@@ -191,8 +186,7 @@ def test_an_atomic_move_that_was_left_running_is_waited_for(tmp_path: Path) -> N
         made.topology = wanted(made.servers, 3)
         with pytest.raises(Death):
             made.converge(transport=Dying(made.transport, 1))
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)
 
 
@@ -220,8 +214,7 @@ def test_an_end_that_is_killed_during_a_move_and_comes_back(tmp_path: Path, bina
         assert victim.process is None
         victim.start()
         wait_for(lambda: made[made.ports.index(victim.port)].info("persistence")["loading"] == 0, "it has loaded")
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)
         assert_no_slot_is_open(made)
 
@@ -244,8 +237,7 @@ def test_a_target_that_dies_during_a_move_is_replaced_by_its_replica(tmp_path: P
         nodes.write_text(re.sub(r" \[\d+-<-\w+]", "", nodes.read_text()))  # as the guard does: see test_crash.py
         made.servers[victim].start()
         wait_for(lambda: made[victim].info("replication")["role"] == "slave", "the dead one follows it", 30)
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_kept(made, pairs)
         assert_no_slot_is_open(made)
 
@@ -295,8 +287,7 @@ def test_another_machine_takes_the_place_of_a_dead_one(tmp_path: Path, binary: P
         wait_for(lambda: "fail" in nodes_of(made[other])[old]["flags"], "it is failed", 60)
         alive = [s for n, s in enumerate(made.servers) if n != dead]
         made.topology = wanted(alive, 3, timeout=SHORT)
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert old not in nodes_of(made[other])
         made.servers = alive
         assert_kept(made, pairs)
@@ -331,8 +322,7 @@ def test_a_forgotten_host_that_comes_back_is_reported_and_removed(
         assert raised.value.code == "belongs-to-another-cluster"
         assert f"127.0.0.1:{made.ports[dead]}" in raised.value.message
         made.topology = wanted(made.servers, 3, leaving=(dead,), timeout=SHORT)
-        made.converge()
-        assert_proved_once_calm(made)
+        deploy_and_check(made)
         assert_alone_and_empty(made, (dead,))
 
 
@@ -356,8 +346,7 @@ def test_a_lost_shard_is_given_up_only_with_consent(tmp_path: Path, binary: Path
         assert raised.value.code == "hazard-not-allowed"
         assert "loses-shard" in raised.value.message
         assert f"{len(slots):,} of 16,384 slots" in raised.value.message
-        made.converge(allowed=("loses-shard",))
-        assert_proved_once_calm(made)
+        deploy_and_check(made, made.context(allowed=("loses-shard",)))
         left = {k: v for k, v in pairs.items() if made[0].execute_command("CLUSTER KEYSLOT", k) not in slots}
         assert left
         assert_kept(made, left)

@@ -18,7 +18,7 @@ from tests.kit.loopback.slot_moves import (
     SHORT,
     assert_alone_and_empty,
     assert_nothing_lost,
-    assert_proved_once_calm,
+    deploy_and_check,
     ends,
     formed,
     leaving_tag,
@@ -32,7 +32,6 @@ from tests.kit.waiting import wait_for
 
 from shardwright.errors import ApplyError, ServersSilent
 from shardwright.model.slots import slot_of
-from shardwright.modes.cluster.control.converge import converge
 from shardwright.modes.cluster.control.migration import redis_atomic, redis_atomic_replicas
 from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.spec.model import Security
@@ -104,8 +103,7 @@ def test_keys_of_each_type_are_imported_and_given_back_while_a_client_writes(tmp
             target = made[made.ports.index(newcomer)]
             assert (has_only_imported(target), target.exists(f"{tag}list:large")) == (True, 1)
             made.topology = wanted(made.servers, 3)
-            made.converge()
-        assert_proved_once_calm(made)
+            deploy_and_check(made)
         assert not made.converge().changed
         assert_nothing_lost(made, told, least=20)
         assert_kept(made, pairs)
@@ -253,8 +251,8 @@ def test_no_window_follows_while_the_replica_of_the_target_stands_still(tmp_path
 def converge_by_key(made):
     """Move the slots of `shifted`. Returns why they moved key by key."""
     events = []
-    made.topology = converge(shifted(made), replace(made.context(), progress=events.append)).topology
-    assert_proved_once_calm(made)
+    made.topology = shifted(made)
+    deploy_and_check(made, replace(made.context(), progress=events.append))
     return next(event.detail for event in events if event.phase == "change to key by key")
 
 

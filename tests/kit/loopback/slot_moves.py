@@ -16,7 +16,9 @@ from tests.kit.traffic.writer import Told
 
 from shardwright.app.environment import topology_of
 from shardwright.model.slots import slot_of
+from shardwright.modes.cluster.control.run import form_and_verify
 from shardwright.modes.cluster.topology import Topology
+from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import ClusterSpec, Domain, EngineChoice, HostSpec, Persistence, Product
 
 SHORT = "3000"
@@ -106,17 +108,30 @@ def moving(commands: list[tuple[str, ...]]) -> bool:
     return any("MIGRATE" in c or "MIGRATESLOTS" in c or "IMPORT" in c for c in commands)
 
 
-def assert_proved_once_calm(made: Lab) -> None:
-    """Like `assert_proved`, but retries for a minute.
+def deploy_and_check(made: Lab, context: RunContext | None = None) -> None:
+    """Run a deploy to its end, and check at once that the cluster is whole. `converge` alone does not wait for that.
 
-    After a run, servers may still close and reopen links that were slow.
+    It writes no canary keys, and does not wait for the end of the servers' ban on forgotten nodes.
+    """
+    context = replace(context or made.context(), look_again=lambda _seconds: None)
+    result = form_and_verify(made.topology, context, canary=False)
+    assert result.outcome is not None
+    made.topology = result.outcome.topology
+    assert_proved(made)
+
+
+def assert_proved_once_calm(made: Lab, *, unrest: str) -> None:
+    """Like `assert_proved`, but retries for a minute. `unrest` says what the test itself did that may outlast the run.
+
+    Anywhere else, this would hide a deploy that returns too early: use `deploy_and_check`.
     """
     end = time.monotonic() + 60
     while True:
         try:
             return assert_proved(made)
-        except AssertionError:
+        except AssertionError as error:
             if time.monotonic() > end:
+                error.add_note(f"waited for a minute, because {unrest}")
                 raise
             time.sleep(0.1)
 
