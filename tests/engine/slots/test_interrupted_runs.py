@@ -1,4 +1,4 @@
-"""A run gets SIGINT at a bad moment. Nobody runs it again, and a primary dies."""
+"""A run ends at a bad moment. Nobody runs it again, and a primary dies."""
 
 from __future__ import annotations
 
@@ -10,9 +10,20 @@ import pytest
 from redis.crc import key_slot
 from tests.kit.engines.releases import releases
 from tests.kit.failures.transports import Watching
-from tests.kit.loopback.clusters import Lab, fill, lab
-from tests.kit.loopback.slot_moves import ends, formed, move_by_key, moving, shifted, slots_by_port
+from tests.kit.loopback.clusters import Lab, assert_kept, fill, lab, on_disk
+from tests.kit.loopback.promotions import promote_newest
+from tests.kit.loopback.slot_moves import (
+    assert_proved_once_calm,
+    ends,
+    formed,
+    move_by_key,
+    moving,
+    shifted,
+    slots_by_port,
+)
 from tests.kit.waiting import wait_for
+
+from shardwright.adapters.clock import RealClock
 
 pytestmark = pytest.mark.engine
 
@@ -84,3 +95,24 @@ def test_a_first_deploy_turns_elections_on_first(tmp_path: Path) -> None:
         for index in range(6):
             assert made[index].config_get("cluster-replica-no-failover") == {"cluster-replica-no-failover": "no"}
             assert made[index].config_get("cluster-node-timeout") == {"cluster-node-timeout": "15000"}
+
+
+def test_a_new_replica_that_takes_over_before_its_release_keeps_its_writes(tmp_path: Path) -> None:
+    with formed(tmp_path, 6, settings={"appendonly": "yes"}) as made:
+        pairs = fill(made)
+        old = made.ports.index(ends(made)[0])
+        on_disk(made, old)
+        heir = replace_primary(made, made.ports[old])
+        made[heir].config_set("repl-diskless-sync-delay", 2147483647)  # as the guard has started it
+        slots = slots_by_port(made, heir)[made.ports[heir]]
+        key = next(key for key in pairs if key_slot(key.encode()) in slots)
+        pairs[key] = "written after the failover"
+        made[heir].set(key, pairs[key])
+        made.servers[old].start()
+        wait_for(lambda: made[heir].info("replication")["connected_slaves"], "the old primary asks for a copy", 60)
+
+        assert promote_newest(made.topology, made.transport, RealClock()) == {}
+        made.deploy()
+
+        assert_proved_once_calm(made)
+        assert_kept(made, pairs)

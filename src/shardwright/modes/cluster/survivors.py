@@ -16,7 +16,7 @@ from shardwright.model.slots import SlotSet
 from shardwright.modes.cluster.merge_views import with_views
 from shardwright.modes.cluster.observation import NodeView, PeerView, Role
 from shardwright.modes.cluster.state import ClusterState, NodeState, StrangerState
-from shardwright.modes.replication.held_servers import is_held
+from shardwright.modes.replication.held_servers import is_held, leads_with_copy
 from shardwright.modes.replication.positions import contains
 
 
@@ -31,7 +31,10 @@ def held_above_copy(state: ClusterState) -> tuple[NodeState, NodeState] | None:
     by_id = state.by_id
     for node in state.nodes.values():
         primary = by_id.get(node.primary_id) if node.primary_id else None
-        if primary is not None and is_held(primary.view) and node.view.keys and not node.view.primary_link_up:
+        if primary is None or not is_held(primary.view):
+            continue
+        has_data = leads_with_copy(forked=primary.view.former_until, replicated=primary.view.load.replicated)
+        if not has_data and node.view.keys and not node.view.primary_link_up:
             return primary, node
     return None
 

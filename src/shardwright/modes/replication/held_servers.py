@@ -37,6 +37,18 @@ def is_held(server: ObservedServer) -> bool:
     return server.settings.get(COPY_DELAY) == FOR_EVER
 
 
+def leads_with_copy(*, forked: int, replicated: int) -> bool:
+    """Whether a held primary was a replica with a full copy before, so that it has its shard's data after all.
+
+    That happens if a run ends before it has released a new replica. The guard's `has_copied` has the same rule.
+
+    Args:
+        forked: its `second_repl_offset`.
+        replicated: bytes that it has received from primaries. Without any, that offset is from an old snapshot.
+    """
+    return forked > 1 and replicated > 0
+
+
 def is_unsynced(server: ObservedServer) -> bool:
     """Whether the server has started as a replica with data, and has not been released."""
     delay = server.settings.get(COPY_DELAY, "")

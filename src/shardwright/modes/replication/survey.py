@@ -31,7 +31,7 @@ class ServerAnswer:
         follows: the address and port of its primary; None if it is a primary.
         linked: whether it is a replica with a link to its primary.
         link_age: seconds since it last heard from its primary; None if it has not since its start.
-        held: whether the guard has started it without data, and it has not been released.
+        held: whether the guard has started it without data, and it has neither been released nor taken over with a copy.
         aof_enabled: whether it writes an append-only file.
         clock: its own time, in seconds since 1970.
         uptime: seconds since its start.

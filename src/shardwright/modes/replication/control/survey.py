@@ -8,7 +8,7 @@ from dataclasses import replace
 from shardwright.model.disk import NOT_LOOKED_AT, Disk, Position
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Command, Reply, Silence
-from shardwright.modes.replication.held_servers import COPY_DELAY, FOR_EVER
+from shardwright.modes.replication.held_servers import COPY_DELAY, FOR_EVER, leads_with_copy
 from shardwright.modes.replication.survey import ReadDisks, ServerAnswer, is_down
 from shardwright.ports import Transport
 from shardwright.server.error_replies import silence_reason
@@ -82,14 +82,16 @@ def _parsed(info: Mapping[str, str], settings: Mapping[str, str], now: float) ->
         forked=number(info, "second_repl_offset"),
         blank=not ServerLoad.of(info).keys,
     )
+    replicated = number(info, "total_net_repl_input_bytes")
+    has_data = not replica and leads_with_copy(forked=position.forked, replicated=replicated)
     return ServerAnswer(
         position,
         follows=(printable(info.get("master_host", "")), number(info, "master_port")) if replica else None,
         linked=linked,
         link_age=link_age,
-        held=settings.get(COPY_DELAY) == FOR_EVER,
+        held=settings.get(COPY_DELAY) == FOR_EVER and not has_data,
         aof_enabled=info.get("aof_enabled") == "1",
         clock=number(info, "server_time_usec") / 1e6,
         uptime=number(info, "uptime_in_seconds"),
-        replicated=number(info, "total_net_repl_input_bytes"),
+        replicated=replicated,
     )
