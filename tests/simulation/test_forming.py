@@ -11,7 +11,7 @@ from tests.kit.examples import examples
 from tests.kit.fake_cluster.clock import VirtualClock
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.simulation.simulations import deploy, interrupted, judge, servers_for, shape, watch_owners
-from tests.kit.simulation.strategies import MODES, Fault, Network, faults, networks, topologies, topology
+from tests.kit.simulation.strategies import BROKEN_CONNECTIONS, Fault, Network, faults, networks, topologies, topology
 
 from shardwright.errors import ApplyError
 from shardwright.modes.cluster.control.converge import converge
@@ -65,9 +65,9 @@ def undisturbed() -> object:
     return shape(THREE, reference)
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", BROKEN_CONNECTIONS)
 @pytest.mark.parametrize("number", range(1, EFFECTS + 1))
-def test_killed_at_every_effect_the_next_run_ends_the_same(number: int, mode: str, undisturbed: object) -> None:
+def test_cut_off_in_every_effect_the_next_run_ends_the_same(number: int, mode: str, undisturbed: object) -> None:
     cluster = servers_for(THREE)
     breaches = watch_owners(cluster)
     interrupted(THREE, cluster, Fault(number, mode))

@@ -15,7 +15,7 @@ from tests.kit.fake_cluster.lock import FakeLock
 from tests.kit.fake_cluster.supervisor import FakeSupervisor
 from tests.kit.fake_cluster.transport import FakeTransport, Killed
 from tests.kit.simulation.simulations import judge, servers_for
-from tests.kit.simulation.strategies import MODES, Fault, topology
+from tests.kit.simulation.strategies import BROKEN_CONNECTIONS, Fault, topology
 
 from shardwright.errors import ApplyError, ObservationError, PlanError, ShardwrightError
 from shardwright.model.saved_plan import SavedPlan
@@ -146,9 +146,9 @@ def test_a_password_can_be_replaced_in_one_run() -> None:
     assert breaches == []
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", BROKEN_CONNECTIONS)
 @pytest.mark.parametrize("number", range(1, 19))
-def test_killed_at_every_effect_a_plain_run_ends_it(number: int, mode: str) -> None:
+def test_cut_off_in_every_effect_a_plain_run_ends_it(number: int, mode: str) -> None:
     cluster = formed("redis" if number % 2 else "valkey")
     breaches = watch(cluster)
     with suppress(Killed, ShardwrightError):
@@ -166,13 +166,12 @@ def test_killed_at_every_effect_a_plain_run_ends_it(number: int, mode: str) -> N
     assert late == []
 
 
-@pytest.mark.parametrize("mode", ["before", "after"])
 @pytest.mark.parametrize("number", range(0, 19))
-def test_an_open_cluster_is_closed_at_the_very_end(number: int, mode: str) -> None:
+def test_an_open_cluster_is_closed_at_the_very_end(number: int) -> None:
     cluster = formed("redis" if number % 2 else "valkey", "")
     breaches = watch(cluster)
     with suppress(Killed, ShardwrightError):
-        run(cluster, Security(Secret(NEW)), Fault(number, mode) if number else None)
+        run(cluster, Security(Secret(NEW)), Fault(number, "after") if number else None)
     proof, _ = run(cluster, Security(Secret(NEW)))
     assert errors(proof) == []
     assert held(cluster) == ROTATED

@@ -177,8 +177,8 @@ def test_over_a_slow_network_with_more_shards(seed: int) -> None:
     scene.judged()
 
 
-KILLS = [*((mode, n) for mode in ("after", "middle") for n in range(1, 15)), *(("reply", n) for n in range(4, 15, 2))]
-"""Before an effect is after the one before it."""
+KILLS = [*(("middle", n) for n in range(1, 15)), *(("reply", n) for n in range(4, 15, 2))]
+"""`test_ended_runs.py` has the kills between two effects."""
 
 
 @pytest.mark.parametrize(("mode", "number"), KILLS)
@@ -190,9 +190,8 @@ def test_killed_at_any_effect_of_a_change_of_engine_and_run_again(number: int, m
     pods = number % 2 == 0
     scene = Scene(topology(3, 1, pods=pods), ("redis", "7.0.15"), ("valkey", "8.0.1"))
     transport = scene.cluster.transport()
-    arms = {"after": transport.fail_after, "reply": transport.lose_reply}
-    if mode in arms:
-        arms[mode](number)
+    if mode == "reply":
+        transport.lose_reply(number)
     with suppress(Killed, ShardwrightError):
         scene.run(transport, scene.supervisor(transport, number if mode == "middle" else 0))
     scene.supervisor(transport).start_dead()

@@ -25,6 +25,9 @@ Servers can't load a newer version than their own.
 Valkey skipped the versions that Redis used after 7.2.
 """
 
+ENDLESS = "2147483647"
+"""The delay of full copies on a server that the guard holds."""
+
 Change = tuple[bytes, bytes | None, float | None]
 """Key, value and expiry. Without a value, the key is deleted; without a key, too, all keys are."""
 FLUSH: Change = (b"", None, None)
@@ -54,7 +57,7 @@ class Copying:
 
     def __init__(self, s: FakeServer) -> None:
         self.s = s
-        self.offset = 0
+        self.offset = self.received = 0
         self.replid = s.cluster.new_id()
         self.replid2 = "0" * 40
         self.second_offset = -1
@@ -202,8 +205,17 @@ def _synchronise(s: FakeServer, target: FakeServer) -> None:
     if not source.active:
         source.active, source.replid = True, s.cluster.new_id()
         source.backlog_start = source.offset + 1
-    wait = int(target.settings["repl-diskless-sync-delay"])
-    s.clock.after(wait + s.cluster.delay(), lambda: _transfer(feed))
+    _await_delay(feed)
+
+
+def _await_delay(feed: Feed) -> None:
+    """Begin a full copy after the primary's delay. An endless one may be changed meanwhile."""
+    primary = feed.primary
+    delay = primary.settings["repl-diskless-sync-delay"]
+    if delay != ENDLESS:
+        primary.clock.after(int(delay) + primary.cluster.delay(), lambda: _transfer(feed))
+    elif feed.alive:
+        primary.clock.after(1.0, lambda: _await_delay(feed))
 
 
 def _format(s: FakeServer) -> int:
@@ -222,13 +234,14 @@ def _transfer(feed: Feed) -> None:
         return
     c = s.copying
     c.syncing = True
-    values = feed.primary.store.values()
+    values, ends = feed.primary.store.values(), feed.primary.store.ends()
     history = (source.replid, source.replid2, source.second_offset, source.offset)
 
     def loaded() -> None:
         if not feed.alive:
             return
-        s.store.load(values)
+        s.store.load(values, ends)
+        c.received += 200 + sum(map(len, values.values()))
         c.replid, c.replid2, c.second_offset, c.offset = history
         c.ends, c.changes, c.backlog_start = [], [], c.offset + 1
         c.syncing, c.active, feed.online = False, True, True

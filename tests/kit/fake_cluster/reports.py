@@ -88,6 +88,7 @@ def info(s: FakeServer, sections: set[str]) -> str:
         "server": _server,
         "memory": _memory,
         "persistence": _persistence,
+        "stats": lambda s: {"total_net_repl_input_bytes": s.copying.received},
         "replication": _replication,
         "keyspace": _keyspace,
         "cluster": _cluster,

@@ -134,6 +134,7 @@ class FakeServer:
         """Reset the server to an empty data directory: a new ID, no peers, no slots."""
         self.new_identity()
         self.dataset: dict[bytes, bytes] = {}
+        self._expiries: dict[bytes, float] = {}
         self._new_process()
 
     def new_identity(self) -> None:
@@ -160,7 +161,7 @@ class FakeServer:
         self.minority_at = -1e9
         self.ticks = 0
         self.store = Store()
-        self.store.load(self.dataset)
+        self.store.load(self.dataset, self._expiries)
         self.copying = replication.Copying(self)
         self.election = failover.Election()
         self.requests = 0
@@ -192,12 +193,12 @@ class FakeServer:
     def _claim_what_it_holds(self) -> None:
         """On a primary, take slots without an owner if it has keys in them.
 
-        Keys in slots of others are silently deleted.
+        Keys in slots of others are silently deleted, unless it imports them.
         """
         if self.myself.replica:
             return
         for slot in self.store.slots():
-            if self.myself.slots >> slot & 1:
+            if self.myself.slots >> slot & 1 or slot in self.importing:
                 continue
             if self.owner_of(slot) is None:
                 self.myself.slots |= 1 << slot
@@ -207,6 +208,7 @@ class FakeServer:
     def stop(self) -> None:
         """End the process. Keys are kept only with persistence."""
         self.dataset = self.store.values() if self.settings["appendonly"] == "yes" else {}
+        self._expiries = self.store.ends()
         self.running = False
         self.frozen = False
         self.inbox.clear()
@@ -224,6 +226,7 @@ class FakeServer:
         gossip.cron(self)
         if self.ticks % 10 == 0:
             replication.cron(self)
+            self.store.expire(self.clock.now())
         if self.myself.replica:
             failover.cron(self)
         elif self.election.pause_until and self.clock.now() > self.election.pause_until:

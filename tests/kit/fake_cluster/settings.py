@@ -79,7 +79,12 @@ def refusal(name: str, value: str, settings: dict[str, str], product: str, versi
         return failed + "argument must be between 0 and 9223372036854775807 inclusive"
     if _COMMON.get(kept, settings[kept]) in ("yes", "no") and value not in ("yes", "no"):
         return failed + "argument must be 'yes' or 'no'"
-    return None
+    return failed + "Invalid locale name" if is_unusable(kept, value) else None
+
+
+def is_unusable(name: str, value: str) -> bool:
+    """Whether a well-formed value fails on the host, both live and at a start."""
+    return name == "locale-collate" and value not in ("", "C")
 
 
 def shown(name: str, value: str) -> str:

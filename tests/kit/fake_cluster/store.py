@@ -1,4 +1,4 @@
-"""`Store`: the keys of one fake server, by slot. Only strings. Expired keys are deleted when they are read."""
+"""`Store`: the keys of one fake server, by slot. Only strings. Each server expires its own keys."""
 
 from __future__ import annotations
 
@@ -17,11 +17,20 @@ class Store:
     def __len__(self) -> int:
         return sum(map(len, self._slots.values()))
 
-    def load(self, values: Mapping[bytes, bytes]) -> None:
-        """Replace all keys."""
+    def load(self, values: Mapping[bytes, bytes], ends: Mapping[bytes, float]) -> None:
+        """Replace all keys, and their expiry times."""
         self.clear()
         for key, value in values.items():
-            self.put(key, value)
+            self.put(key, value, ends.get(key))
+
+    def ends(self) -> dict[bytes, float]:
+        """A copy of all expiry times."""
+        return dict(self._ends)
+
+    def expire(self, now: float) -> None:
+        """Delete the keys that have expired."""
+        for key in [key for key, end in self._ends.items() if end <= now]:
+            self.drop(key)
 
     def values(self) -> dict[bytes, bytes]:
         """A copy of all keys and values."""

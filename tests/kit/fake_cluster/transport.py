@@ -31,6 +31,8 @@ LATENCY = 0.001
 """Duration of a round trip in seconds."""
 POLL = 0.005
 COUNT = ("CLUSTER", "COUNTKEYSINSLOT")
+_COUNT_ALL = [("MULTI",), ("DBSIZE",), ("EXEC",)]
+"""Each proof sends these around thousands of counts."""
 _LOGIN_REFUSED = ("NOAUTH", "WRONGPASS", "ERR AUTH <password> called without any password")
 
 
@@ -151,8 +153,12 @@ class FakeTransport:
                 if isinstance(reply, ReplyError):
                     return self._unauthorised(seat)
             self._sessions[seat] = (server.boot, session)
-        if _only_counts(batch) and not server.frozen and not server.passwords:
-            return _Call(server, session, [], _counts(server, batch))
+        if not server.frozen and (session.logged_in or not server.passwords):
+            if _only_counts(batch):
+                return _Call(server, session, [], _counts(server, batch))
+            if [*batch[:2], batch[-1]] == _COUNT_ALL and _only_counts(batch[2:-1]):
+                counts = [len(server.store), *_counts(server, batch[2:-1])]
+                return _Call(server, session, [], [b"OK", *[b"QUEUED"] * len(counts), counts])
         return _Call(server, session, [[*words(command)] for command in batch])
 
     def _answer(self, seat: Seat, call: _Call | Silence, timeout: float) -> Answer:

@@ -45,6 +45,8 @@ class Fault:
 
 
 MODES = ("before", "within", "after", "reply", "request")
+BROKEN_CONNECTIONS = ("within", "reply", "request")
+"""The faults that the judge of `fake_runs` does not play."""
 
 
 def topology(shards: int, replicas: int, product: str = "valkey", zones: int = 3, *, pods: bool = False) -> Topology:

@@ -1,0 +1,99 @@
+"""`FakeHosts`: the programs and configuration files around fake servers. They outlast runs."""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from functools import cache
+
+from tests.kit.fake_cluster.admin import digest
+from tests.kit.fake_cluster.cluster import FakeCluster
+from tests.kit.fake_cluster.replication import ENDLESS, close_all
+from tests.kit.fake_cluster.server import FakeServer
+from tests.kit.fake_cluster.settings import defaults, is_unusable, shown
+
+from shardwright.app.environment import Environment
+from shardwright.model.reboot import Note
+from shardwright.model.seat import Seat
+
+
+class FakeHosts:
+    """Bare hosts with the seats of an environment. A server starts only from its file, with its host's program.
+
+    Attributes:
+        files: the text of each server's configuration file.
+        started_with: that text at its last start.
+        named: the directives that its files have had since.
+        programs: product and version, by host.
+        boots: how often each host has rebooted.
+        notes: what `reboot` keeps on the hosts.
+    """
+
+    def __init__(self, environment: Environment, seed: int) -> None:
+        seats = (*environment.servers.nodes, *environment.servers.spares)
+        self.cluster = FakeCluster(seats, seed=seed)
+        for server in self.cluster.servers:
+            self.cluster.move(server, environment.addresses.endpoint(server.seat))
+            self.cluster.kill(server)
+        self.files: dict[Seat, str] = {}
+        self.started_with: dict[Seat, str] = {}
+        self.named: dict[Seat, set[str]] = defaultdict(set)
+        self.programs: dict[str, tuple[str, str]] = {}
+        self.boots = dict.fromkeys(sorted(seat.host for seat in seats), 0)
+        self.notes: dict[str, Note] = {}
+
+    def servers_on(self, host: str) -> list[FakeServer]:
+        return [server for server in self.cluster.servers if server.seat.host == host]
+
+    def write(self, seat: Seat, text: str) -> None:
+        self.files[seat] = text
+        self.named[seat] |= directives(text).keys()
+
+    def can_start(self, seat: Seat) -> bool:
+        return seat in self.files and not any(is_unusable(*line) for line in directives(self.files[seat]).items())
+
+    def start(self, server: FakeServer) -> None:
+        """Start a server that does not run, if its file lets it."""
+        seat = server.seat
+        if server.running or not self.can_start(seat):
+            return
+        text = self.files[seat]
+        server.product, server.version = self.programs[seat.host]
+        server.number = tuple(int(part) for part in server.version.split(".")[:2])
+        server.config_file = settings_in(text, server.product)
+        close_all(server)  # after a power cut, the new kernel resets the old connections
+        self.cluster.start(server)
+        # Of all that the guard does, only this is played.
+        if not server.myself.replica and not server.owned and not len(server.store):
+            server.settings["repl-diskless-sync-delay"] = ENDLESS
+        server.passwords = dict.fromkeys(sorted(passwords_in(text)))
+        self.started_with[seat] = text
+        self.named[seat] = set(directives(text))
+
+    def restart(self, servers: list[FakeServer], seconds: float) -> None:
+        """End these servers, and start them again after so many seconds."""
+        for server in servers:
+            self.cluster.kill(server)
+        self.cluster.clock.sleep(seconds)
+        for server in servers:
+            self.start(server)
+
+
+def settings_in(text: str, product: str) -> dict[str, str]:
+    """The settings of a server that starts from this file."""
+    return {**defaults(product), "locale-collate": "", "tcp-backlog": "511", **directives(text)}
+
+
+def passwords_in(text: str) -> set[str]:
+    """The hashes of the passwords that it accepts."""
+    lines = directives(text)
+    if "user" in lines:
+        return {rule[1:] for rule in lines["user"].split() if rule.startswith("#")}
+    return {digest(lines["requirepass"])} if "requirepass" in lines else set()
+
+
+@cache
+def directives(text: str) -> dict[str, str]:
+    """The values in a configuration file, as a server shows them."""
+    lines = (shlex.split(line) for line in text.splitlines() if line[:1].isalpha())
+    return {name: shown(name, " ".join(words)) for name, *words in lines}

@@ -1,0 +1,128 @@
+"""A run may end after any effect: what it leaves serves clients, survives a crash, and is finished by the next run."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from contextlib import nullcontext
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+from tests.kit.fake_runs.edits import EDITS
+from tests.kit.fake_runs.effects import Way
+from tests.kit.fake_runs.judge import Case, Crash, Trial, cases_of, effects_of
+
+from shardwright.app.deploy.stages import Deploy
+from shardwright.modes.cluster.control import converge
+from shardwright.modes.cluster.control.migration import key_by_key
+from shardwright.server.pending_settings import FileChange
+
+SEED = int(os.environ.get("SHARDWRIGHT_SIM_SEED", "0"))
+BY_KEY, FIRST = "more shards, by key", "first deploy, Redis"
+
+
+@pytest.fixture(autouse=True)
+def _no_limits_in_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(key_by_key, "FINISH_LIMIT", 3600)
+    monkeypatch.setattr(converge, "FINISH_LIMIT", 3600)
+
+
+def unexcused(case: Case) -> dict[str, str]:
+    """The flaws of a case, without those of the windows in docs/recover/crash.md."""
+    trial = Trial(case)
+    flaws = trial.play()
+    if trial.has_held_primary:
+        flaws.pop("a replica is not linked after the crash", None)
+    if case.way is Way.INTERRUPT or case.crash not in (Crash.LASTING, Crash.REBOOT):
+        return flaws
+    if trial.has_elections_off and trial.edit.bare:
+        flaws.pop("clients are not served while a primary is down", None)
+    if trial.open_slots:
+        for moment in ("while a primary is down", "after the crash"):
+            flaws.pop(f"clients are not served {moment}", None)
+        flaws.pop("writes are missing in open slots", None)
+        # Clients have written a hidden key again. Both values are kept, and the user must choose.
+        if "with different values" in flaws.get("the next run fails", ""):
+            del flaws["the next run fails"]
+    return flaws
+
+
+def failures(cases: Iterable[Case]) -> list[str]:
+    return [f"{case}: {flaws}" for case in cases if (flaws := unexcused(case))]
+
+
+def last_effect(edit: str, name: str) -> int:
+    return max(number for number, effect in enumerate(effects_of(edit), start=1) if effect.name == name)
+
+
+@pytest.mark.parametrize("edit", EDITS)
+def test_a_sample_of_ends(edit: str) -> None:
+    assert failures(Random(edit).sample(list(cases_of(edit)), 1)) == []
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("way", Way)
+@pytest.mark.parametrize("edit", EDITS)
+def test_every_end(edit: str, way: Way) -> None:
+    assert failures(case for case in cases_of(edit, SEED) if case.way is way) == []
+
+
+@pytest.mark.parametrize("crash", [Crash.BRIEF, Crash.LASTING, Crash.REBOOT])
+def test_the_crash_alone_loses_nothing(crash: Crash) -> None:
+    assert Trial(Case(FIRST, 0, Way.KILL, crash)).play() == {}
+
+
+@pytest.mark.parametrize(("keys", "slots"), [(150_000, 99), (0.02, 12)])
+def test_a_killed_move_leaves_fewer_slots_open_if_they_hold_more_keys(monkeypatch, keys: float, slots: int) -> None:
+    """The source has 9 keys in 5,462 slots. Its first window has one slot, and its second the other 99 if they fit."""
+    marks = [n for n, effect in enumerate(effects_of(BY_KEY), start=1) if effect.name == "CLUSTER SETSLOT MIGRATING"]
+    monkeypatch.setattr(key_by_key, "WINDOW_KEYS", keys)
+    trial = Trial(Case(BY_KEY, marks[1], Way.KILL, Crash.NONE))
+    trial.run_first()
+    assert len(trial.open_slots) == slots
+
+
+# The judge can fail: each of these takes one safeguard out of the product.
+
+
+@pytest.mark.parametrize(
+    ("module", "edit", "effect", "flaw"),
+    [
+        (key_by_key, BY_KEY, "MIGRATE", "writes are missing in open slots"),
+        (converge, FIRST, "CLUSTER MEET", "clients are not served while a primary is down"),
+    ],
+    ids=["move", "first deploy"],
+)
+def test_it_notices_a_signal_that_is_not_held_back(monkeypatch, module, edit: str, effect: str, flaw: str) -> None:
+    case = Case(edit, last_effect(edit, effect), Way.INTERRUPT, Crash.LASTING)
+    assert unexcused(case) == {}
+    monkeypatch.setattr(module, "postponed", lambda _seconds: nullcontext(SimpleNamespace(arrived=False)))
+    assert flaw in unexcused(case)
+
+
+def test_it_notices_a_new_replica_that_takes_over_and_still_counts_as_empty(monkeypatch) -> None:
+    edit = "lost disk of a replica"
+    case = Case(edit, last_effect(edit, "CLUSTER REPLICATE"), Way.KILL, Crash.LASTING)
+    assert unexcused(case) == {}
+    monkeypatch.setattr("shardwright.modes.cluster.survivors.leads_with_copy", lambda **_: False)
+    assert "has started without its data" in unexcused(case)["the next run fails"]
+
+
+def test_it_notices_a_file_with_an_untried_setting(monkeypatch) -> None:
+    case = Case("rejected setting", 1, Way.KILL, Crash.BRIEF, reverted=True)
+    assert unexcused(case) == {}
+    monkeypatch.setattr(FileChange, "text", lambda change, _taken: change.wanted)
+    assert "a server can't start" in unexcused(case)
+
+
+def test_it_notices_a_password_that_files_get_before_servers(monkeypatch) -> None:
+    monkeypatch.setattr(Deploy, "prepare_running_servers", lambda _deploy: None)
+    assert "a replica is not linked after the crash" in unexcused(Case("second password", 1, Way.KILL, Crash.LASTING))
+
+
+def test_it_notices_a_setting_that_a_proved_run_leaves(monkeypatch) -> None:
+    monkeypatch.setattr("shardwright.modes.settings.control.read_restart_needs.dropped_settings", lambda *_: {})
+    flaws = unexcused(Case("live setting", 0, Way.KILL, Crash.NONE, reverted=True))
+    assert "repl-timeout 90" in flaws["something remains"]
