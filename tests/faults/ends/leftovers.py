@@ -22,6 +22,9 @@ def _settings(site):
         "users": site.usual["users"] | set(USERS),
         "keys": [],
     }
+    # With one replica, the primary must go on without it.
+    if site.mode == "sentinel" and site.replicas == 1:
+        wanted |= {"min-replicas-to-write": "0", "min-slaves-to-write": "0"}
     places = {}
     for place in (*members.places, *members.sentinels):
         settings = members.settings(place)
@@ -36,6 +39,9 @@ def _settings(site):
 
 
 def _passwords(site):
+    # Only `retired` takes a password away from clients, so a reverted commit leaves it.
+    if site.commit.password == "first":
+        return
     members = site.members
     is_wanted = site.commit.password in ("second", "swapped")
     places = (*members.places, *members.sentinels)

@@ -64,6 +64,10 @@ class Search:
 
     def _case(self, change, effect, chance):
         ending, crash, then = (chance.choice(choices) for choices in (ENDINGS, self.site.crashes, THEN))
+        if change.one_way:
+            then = "same"
+        elif "harmful" in change.edit:
+            then = "reverted"
         return replace(Case(change.name, ending, effect, crash=crash, then=then), **self.fixed)
 
     def _play(self, case, name):

@@ -1,0 +1,53 @@
+"""The judge of ended runs finds the known faults of 0.5.0, and none in the same cases today."""
+
+import subprocess
+
+import pytest
+from tests.faults.ends.changes import CHANGES
+from tests.faults.ends.judge import Case, judge
+from tests.faults.ends.loopback import Loopback
+from tests.faults.ends.search import Search
+from tests.released.record import check_out
+
+pytestmark = [pytest.mark.long, pytest.mark.engine, pytest.mark.timeout(1800)]
+
+KILLED_FAILOVER = Case("restart", "kill", 1, at="SENTINEL FAILOVER", crash="none", then="reverted")
+UNCHECKED_LIMIT = Case("evicting-unasked")
+
+
+@pytest.fixture(scope="module")
+def release(tmp_path_factory):
+    try:
+        return check_out("0.5.0", tmp_path_factory.mktemp("release") / "code").parent
+    except subprocess.CalledProcessError:
+        pytest.skip("this checkout lacks the commit of 0.5.0")
+
+
+def test_it_finds_two_primaries_and_a_leftover_after_a_killed_failover_of_0_5(tmp_path, release):
+    with Loopback(tmp_path, "sentinel", release, node_timeout=10) as site:
+        verdict = judge(site, KILLED_FAILOVER)
+    assert "two-primaries" in verdict.kinds, str(verdict)
+    assert "leftover: repl-ping-replica-period is '3600'" in str(verdict)
+
+
+def test_it_finds_the_keys_that_a_refused_deploy_of_0_5_evicts_at_the_next_crash(tmp_path, release):
+    with Loopback(tmp_path, "standalone", release) as site:
+        verdict = judge(site, UNCHECKED_LIMIT)
+    assert "unchecked-file" in verdict.kinds, str(verdict)
+    assert "lost" in verdict.kinds, str(verdict)
+
+
+@pytest.mark.parametrize(("mode", "case"), [("sentinel", KILLED_FAILOVER), ("standalone", UNCHECKED_LIMIT)])
+def test_the_same_cases_pass_today(tmp_path, mode, case):
+    with Loopback(tmp_path, mode, node_timeout=10) as site:
+        verdict = judge(site, case)
+    assert verdict.problems == []
+    assert verdict.exit_code != 0
+
+
+def test_a_new_password_may_be_killed_after_each_change_of_a_user_or_file(tmp_path):
+    with Loopback(tmp_path / "project", "standalone", node_timeout=1) as site:
+        *ended, whole = Search(site, 1, [CHANGES["new-password"]], ending="kill", at="ACL|batch").every_effect()
+    assert [str(verdict) for verdict in (*ended, whole) if verdict.problems] == []
+    assert any("ACL SETUSER" in verdict.last_effect for verdict in ended)
+    assert any("batch" in verdict.last_effect for verdict in ended)

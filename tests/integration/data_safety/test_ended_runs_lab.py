@@ -1,0 +1,25 @@
+"""The README's deploy is killed halfway on lab hosts, and then a primary crashes: see tests/faults/README.md."""
+
+import pytest
+from tests.faults.ends.hosts import Hosts
+from tests.faults.ends.judge import Case, judge
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(1500)]
+
+PATIENT = 180
+"""Seconds in place of the promised 30, which the benchmark measures."""
+CASES = {
+    "cluster": Case("setting", "kill", 2, at="CONFIG SET maxmemory-samples", then="reverted"),
+    "sentinel": Case("setting", "kill", 2, at="CONFIG SET maxmemory-samples", then="same"),
+    "standalone": Case("new-password", "kill", 1, at="ACL SETUSER", crash="host"),
+}
+
+
+@pytest.mark.parametrize("mode", CASES)
+def test_what_a_killed_deploy_leaves_serves_and_survives_a_crash(lab, tmp_path, mode):
+    with Hosts(lab, tmp_path, mode, node_timeout=15) as site:
+        verdict = judge(site, CASES[mode], grace=PATIENT, watch=0)
+    print((tmp_path / "test.log").read_text())
+    assert verdict.problems == []
+    assert CASES[mode].at in verdict.last_effect
+    assert list(verdict.waits) == ["end", "crash", "return"]
