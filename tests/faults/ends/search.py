@@ -1,4 +1,4 @@
-"""Chooses cases, and plays them on one deployment. Only a failure, or a change without a way back, needs a new one."""
+"""Chooses and plays cases. A sample keeps its deployment, until a run fails or its change has no way back."""
 
 from __future__ import annotations
 
@@ -56,6 +56,8 @@ class Search:
         """Yields the verdicts of each change, ended at its first effect, its second, and so on."""
         for change in self.changes:
             for effect in count(1):
+                # A reverted commit leaves users and passwords, so the next run would skip their effects.
+                self.site.commit = None
                 chance = random.Random(f"{self.seed} {change.name} {effect}")
                 verdict = self._play(self._case(change, effect, chance), f"{change.name}-{effect}")
                 yield verdict
