@@ -10,10 +10,9 @@ import pytest
 from redis.crc import key_slot
 from tests.kit.engines.releases import releases
 from tests.kit.failures.transports import Watching
-from tests.kit.loopback.clusters import Lab, assert_kept, fill, lab, on_disk
+from tests.kit.loopback.clusters import Lab, assert_kept, assert_proved, fill, lab, on_disk
 from tests.kit.loopback.promotions import promote_newest
 from tests.kit.loopback.slot_moves import (
-    assert_proved_once_calm,
     ends,
     formed,
     move_by_key,
@@ -114,5 +113,5 @@ def test_a_new_replica_that_takes_over_before_its_release_keeps_its_writes(tmp_p
         assert promote_newest(made.topology, made.transport, RealClock()) == {}
         made.deploy()
 
-        assert_proved_once_calm(made)
+        assert_proved(made)
         assert_kept(made, pairs)
