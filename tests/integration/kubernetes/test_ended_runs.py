@@ -1,0 +1,21 @@
+"""A seeded sample of deploys to pods that end at an effect, each followed by a crash: see tests/faults/README.md."""
+
+import pytest
+from tests.faults.ends.changes import EDITS, MODES
+from tests.faults.ends.pods import InPods
+from tests.faults.ends.search import Search
+
+pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(3000)]
+
+SEED = 5
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_what_an_ended_deploy_leaves_serves_and_survives_a_crash(kubernetes, tmp_path, mode):
+    if kubernetes.lab is None:
+        pytest.skip("servers can't be killed in a cluster that somebody else runs")
+    with InPods(kubernetes.lab, tmp_path / "project", mode, node_timeout=10) as site:
+        verdict = Search(site, SEED, EDITS).sample(1)
+    print(verdict)
+    assert verdict.problems == []
+    assert "crash" in verdict.waits
