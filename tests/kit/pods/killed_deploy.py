@@ -16,54 +16,35 @@ from collections.abc import Callable
 from itertools import count
 from typing import Any
 
-from tests.kit.failures.transports import reads
+from tests.kit.failures.effects import Request, watch_api, watch_servers
 
-from shardwright.adapters.resp import RespTransport
 from shardwright.frontends.cli import main
-from shardwright.platforms.kubernetes.control.client.api import Api
 
 MOMENTS = ("before", "after")
 
 
-def killing(fatal: str, moment: str) -> Callable[[str, Callable[[], Any]], Any]:
-    """A function that carries out effects, and kills this process at the one with the number or name `fatal`."""
+def killing(fatal: str, moment: str) -> Callable[[Request], Any]:
+    """A function that sends requests, and kills this process at the effect with the number or name `fatal`."""
     numbers = count(1)
 
-    def carry_out(name: str, effect: Callable[[], Any]) -> Any:
+    def handle(request: Request) -> Any:
+        if not request.effect:
+            return request.send()
         number = next(numbers)
-        if last := fatal in (str(number), name):
-            print(f"killed {moment} effect {number}: {name}", flush=True)
+        if last := fatal in (str(number), request.effect):
+            print(f"killed {moment} effect {number}: {request.peer} {request.effect}", flush=True)
         if last and moment == "before":
             os.kill(os.getpid(), signal.SIGKILL)
-        done = effect()
+        done = request.send()
         if last and moment == "after":
             os.kill(os.getpid(), signal.SIGKILL)
         return done
 
-    return carry_out
-
-
-def watch(carry_out: Callable[[str, Callable[[], Any]], Any]) -> None:
-    """Pass all effects of this process to `carry_out`."""
-    send, ask = Api.send, RespTransport._ask_one
-
-    def watched_send(self: Api, method: str, path: str, body: str = "", **options: Any) -> Any:
-        def effect() -> Any:
-            return send(self, method, path, body, **options)
-
-        changes = method != "GET" and "dryRun" not in (options.get("query") or {}) and "/leases" not in path
-        return carry_out(f"{method} {path}", effect) if changes else effect()
-
-    def watched_ask(self: RespTransport, lane: Any, batch: Any, timeout: float) -> Any:
-        def effect() -> Any:
-            return ask(self, lane, batch, timeout)
-
-        writes = [command for command in batch if not reads(command)]
-        return carry_out(f"{lane[0]} {writes[0][:2]}", effect) if writes else effect()
-
-    Api.send, RespTransport._ask_one = watched_send, watched_ask  # type: ignore[method-assign]
+    return handle
 
 
 if __name__ == "__main__":
-    watch(killing(sys.argv[1], sys.argv[2]))
+    handler = killing(sys.argv[1], sys.argv[2])
+    watch_api(handler)
+    watch_servers(handler)
     main(sys.argv[3:])
