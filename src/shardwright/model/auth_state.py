@@ -5,7 +5,7 @@ Holds the names of passwords, never a password or its hash, so values can be com
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 DEFAULT = "default"
@@ -38,6 +38,7 @@ class AuthState:
         to_limit: users that have more rights than `cluster.yml` gives them, or accept a retired password.
         unnamed_of: users other than `default` that accept passwords that are not in `cluster.yml`.
         replica: whether the server is a replica.
+        uses_previous: whether it logs in to its peers as the right user, with a previous password that stays valid.
     """
 
     takes: frozenset[Credential]
@@ -49,6 +50,7 @@ class AuthState:
     to_limit: frozenset[str] = frozenset()
     unnamed_of: frozenset[str] = frozenset()
     replica: bool = False
+    uses_previous: bool = field(default=False, compare=False)
 
     @property
     def open(self) -> bool:

@@ -195,6 +195,9 @@ class Mode(Protocol):
             PlanError: ``hazard-not-allowed``.
         """
 
+    def admit_sentinels(self, context: RunContext) -> None:
+        """Do on running Sentinels what `Rotation.admit` has done on the servers, before files are written."""
+
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None
     ) -> RunResult:

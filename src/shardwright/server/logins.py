@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from shardwright.engines.acl_roles import Role
 from shardwright.errors import ObservationError
 from shardwright.model.auth_state import DEFAULT, AuthState, Credential, alone
 from shardwright.model.secret import Secret
@@ -18,7 +19,7 @@ from shardwright.model.wire import Command, Reply, ReplyError
 from shardwright.server import users
 from shardwright.server.accounts import User, hash_of, users_of
 from shardwright.server.commands import acl_set_user, config_set
-from shardwright.spec.model import Security
+from shardwright.spec.model import Security, UserSpec
 
 ASKED: tuple[Command, ...] = (
     ("ACL", "LIST"),
@@ -59,7 +60,13 @@ def standing(replies: Sequence[Reply], security: Security) -> AuthState:
         user=user,
         kept=written == (security.password.reveal() if security.password else ""),
         replica=_is_replica(replies[4]),
+        uses_previous=is_previous_login(security.member_user(Role.REPLICATION), user, auth),
     )
+
+
+def is_previous_login(wanted: UserSpec, name: str, password: str) -> bool:
+    """Return whether this is a login of the `wanted` user, with one of its previous passwords."""
+    return (name or DEFAULT) == wanted.name and any(password == secret.reveal() for secret in wanted.all_previous)
 
 
 def listed_users(replies: Sequence[Reply]) -> dict[str, User]:

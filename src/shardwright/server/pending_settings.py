@@ -21,6 +21,8 @@ from shardwright.server.appendonly import SWITCHING
 from shardwright.server.config_lines import values_of
 from shardwright.server.modules import is_module_setting
 
+BUS_ENCRYPTION = "tls-cluster"
+"""A server that starts with another value than its peers have is cut off from them, and may go on as a primary."""
 _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
 _SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients")

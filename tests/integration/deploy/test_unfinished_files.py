@@ -8,12 +8,13 @@ import pytest
 import redis
 from tests.kit.ports import block
 from tests.kit.projects.edits import DEPLOY, KEYS, Edited, reasons
-from tests.kit.projects.ways_back import HERE, PASSWORDS, WITH_SENTINELS, document
+from tests.kit.projects.ways_back import HERE, PASSWORDS, WITH_SENTINELS, document, env
 from tests.kit.waiting import wait_for
 
 from shardwright.app.deploy.stages import Deploy
 from shardwright.app.hosts.site import HostSite
 from shardwright.errors import ApplyError
+from shardwright.modes.security.control.tls_change import TlsChange
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor
 
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
@@ -179,4 +180,39 @@ def test_files_get_each_setting_once_a_server_runs_with_it(edited, base):
     edited.deploy(changed)
     assert files_with(edited, "tcp-backlog 100") == len(files(edited))
     assert {server.config_get("tcp-backlog")["tcp-backlog"] for server in edited.servers()} == {"100"}
+    assert edited.keys() == KEYS
+
+
+@pytest.mark.long
+def test_all_accept_a_new_password_before_the_files_have_it_and_use_it_only_then(edited):
+    edited.begin(WITH_SENTINELS)
+    rotated = document(WITH_SENTINELS, {"security.password": env("B"), "security.previous": env("A")})
+    deploy_until(edited, rotated, Deploy, "prepare")
+    for _, port in edited.addresses():
+        with client(port, "B") as server, client(port + 20_000, "B") as sentinel:
+            assert server.config_get("masterauth") == {"masterauth": PASSWORDS["A"]}
+            assert PASSWORDS["B"] not in str(sentinel.execute_command("SENTINEL", "CONFIG", "GET", "sentinel-pass"))
+    edited.deploy(rotated)
+    assert {server.config_get("masterauth")["masterauth"] for server in edited.servers()} == {PASSWORDS["B"]}
+
+
+@pytest.mark.long
+def test_the_files_switch_the_encryption_of_the_bus_together_with_the_servers(edited):
+    def restart_and_hear_from_peers():
+        service(edited, "restart", edited.first_port)
+        with client(edited.first_port) as server:
+            wait_for(lambda: "cluster_stats_messages_pong_received" in server.cluster("INFO"), "a peer answers")
+
+    edited.begin(THREE_SHARDS)
+    with_tls = document(THREE_SHARDS, {"tls": {"port_offset": 10, "plain": True}})
+    deploy_until(edited, with_tls, TlsChange, "apply")
+    restart_and_hear_from_peers()
+    deploy_until(edited, with_tls, HostSite, "save_settings", after=True)
+    assert files_with(edited, "tls-cluster yes") == 3
+    restart_and_hear_from_peers()
+    edited.deploy(with_tls)
+    deploy_until(edited, THREE_SHARDS, TlsChange, "apply")
+    restart_and_hear_from_peers()
+    edited.deploy(THREE_SHARDS)
+    assert files_with(edited, "tls-cluster yes") == 0
     assert edited.keys() == KEYS

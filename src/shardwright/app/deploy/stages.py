@@ -32,6 +32,7 @@ from shardwright.modes.mode import PlanPreview
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.control.module_data import drop_module_commands
+from shardwright.server.pending_settings import BUS_ENCRYPTION
 from shardwright.spec.model import Mode
 
 _LATER_IMPORTS = {
@@ -265,7 +266,7 @@ class Deploy:
         return refusals
 
     def prepare_running_servers(self) -> None:
-        """Make the running servers accept the new password, before any file has it.
+        """Make the running servers and Sentinels accept the new password, before any file has it.
 
         Raises:
             ShardwrightError: a server accepts none of the passwords, or refused the change. The session keeps the
@@ -276,7 +277,8 @@ class Deploy:
         with self.session.context() as context:
             assert context.rotation is not None
             with context.recording_rotation():
-                context.rotation.admit(self.rewritten, self.session.progress)
+                context.rotation.admit(self.rewritten, self.session.progress, before_files=True)
+            self.session.mode.admit_sentinels(context)
             drop_module_commands(self.losing_modules, context)
 
     def prepare(self) -> None:
@@ -338,7 +340,8 @@ class Deploy:
 
     def deploy_servers(self, context: RunContext, findings: Sequence[Finding]) -> None:
         """Let the mode carry out its plan, and keep the proof. `findings` are added to the report."""
-        context = replace(context, after_phase=self._save_taken_settings)
+        save_links = partial(self._save_settings, (BUS_ENCRYPTION,))
+        context = replace(context, after_phase=self._save_taken_settings, after_encryption=save_links)
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
         self._save_settings(None)
         save_moved_data(self.session, context, result)

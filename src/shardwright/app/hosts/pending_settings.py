@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from shardwright.app.hosts.run_hosts import RunHosts
-from shardwright.platforms.hosts.changes.pending_files import of_server_files, without_pending
+from shardwright.platforms.hosts.changes.pending_files import awaiting_bus, of_server_files, without_pending
 from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.control.host_access import HostInspection
+from shardwright.server.pending_settings import BUS_ENCRYPTION
 
 TITLE = "Save settings"
 
@@ -27,6 +28,7 @@ class PendingSettings:
     has_saved: bool = False
     _waiting: set[str] = field(default_factory=set)
     _taken: set[str] = field(default_factory=set)
+    _awaiting_bus: dict[str, Sequence[Change]] = field(default_factory=dict)
 
     def hold_back(self, host: HostInspection, changes: Iterable[Change]) -> Sequence[Change]:
         """The changes without pending settings. If there are any, `save` comes back to this host."""
@@ -34,10 +36,18 @@ class PendingSettings:
         due = without_pending(wanted, *host.blueprint_and_state)
         if due != wanted:
             self._waiting.add(host.spec.name)
-        return due
+        if late := awaiting_bus(due, *host.blueprint_and_state):
+            self._awaiting_bus[host.spec.name] = late
+        return [change for change in due if change not in late]
 
     def save(self, names: Collection[str] | None) -> None:
         """See `Site.save_settings`."""
+        if names is not None and BUS_ENCRYPTION in names:
+            # Without a new look: until these are written, a server that restarts is cut off.
+            if self._awaiting_bus:
+                self.has_saved = True
+                self.hosts.change(TITLE, lambda host: self._awaiting_bus.pop(host.spec.name, ()))
+            return
         if not self._waiting or (names is not None and self._taken.issuperset(names)):
             return
         self._taken.update(names or ())

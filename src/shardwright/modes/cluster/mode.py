@@ -118,6 +118,9 @@ class ClusterMode:
 
         return refuse_harmful_settings(self._reached(context), running, context)
 
+    def admit_sentinels(self, context: RunContext) -> None:
+        """Does nothing: a cluster has none."""
+
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None
     ) -> RunResult:

@@ -55,6 +55,14 @@ def use_phase(standings: Standings, named: str = DEFAULT) -> Phase | None:
     return Phase("replicate with the password", steps, Until.LOGGED_IN, LIMIT) if steps else None
 
 
+def can_use_later(standings: Standings) -> bool:
+    """Whether the new files accept the logins that are in use. Then these stay in use until all files are written.
+
+    A server that restarts with its old file would refuse peers that already use the new password.
+    """
+    return all(standing.uses_previous for standing in standings.values())
+
+
 def retire_phase(standings: Standings, valid: frozenset[Credential]) -> Phase | None:
     """Remove passwords that are not in `valid`, and those that CONFIG REWRITE would bring back.
 

@@ -83,7 +83,10 @@ def _differing(told: Told) -> Iterator[Finding]:
         others = sorted(seat.name for seat, user in found.items() if user != usual)
         if others:
             message = f"the user {name} is not the same on {', '.join(others)} as on the other nodes"
-            hint = "compare ACL LIST; set the same user on every node, since servers do not copy users to each other"
+            hint = (
+                "compare ACL LIST; set the same user on every node, since servers do not copy users to each other. If "
+                "you have undone a change of password, give the new password as retired, and deploy"
+            )
             yield Finding("users-differ", Severity.ERROR, ", ".join(others), message, hint)
 
 

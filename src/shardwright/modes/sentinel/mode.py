@@ -121,6 +121,13 @@ class SentinelMode:
 
         return refuse_harmful_settings(self._reached(context), context)
 
+    def admit_sentinels(self, context: RunContext) -> None:
+        """See `Mode.admit_sentinels`."""
+        from shardwright.modes.sentinel.control.sentinel_passwords import admit
+
+        if context.rotation is not None and context.security.closed:
+            admit(self._reached(context), context, context.rotation, before_files=True)
+
     def deploy(
         self, context: RunContext, *, extra_findings: Iterable[Finding], saved_plan: SavedPlan | None
     ) -> RunResult:

@@ -30,7 +30,14 @@ from shardwright.model.wire import Silence
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.control.blocked_servers import refuse_blocked
-from shardwright.modes.security.password_phases import admit_phase, limit_phase, retire_phase, set_phases, use_phase
+from shardwright.modes.security.password_phases import (
+    admit_phase,
+    can_use_later,
+    limit_phase,
+    retire_phase,
+    set_phases,
+    use_phase,
+)
 from shardwright.ports import Answer, Command, Reply, ReplyError, RequireLock, Transport, no_lock
 from shardwright.server.error_replies import lacks_right
 from shardwright.server.logins import (
@@ -160,10 +167,10 @@ class Rotation:
         login = self.security.replication
         return use_phase(standings, login.user) if login is not None else None
 
-    def admit(self, seats: Iterable[Seat], progress: Progress = no_progress) -> bool:
+    def admit(self, seats: Iterable[Seat], progress: Progress = no_progress, *, before_files: bool = False) -> bool:
         """Add the users and passwords to all running servers, and make the servers replicate with them.
 
-        Removes nothing.
+        Removes nothing. With `before_files`, the servers keep their login if `can_use_later`.
 
         Returns:
             Whether some servers are still open. They get their password at the end.
@@ -190,8 +197,9 @@ class Rotation:
             )
         for phase in set_phases(found.standings):
             found = self._carry_out(partial(_again, phase), found, progress)
-        for plan_phase in (lambda s: admit_phase(s, valid(self.security)), self._use):
-            found = self._carry_out(plan_phase, found, progress)
+        found = self._carry_out(lambda s: admit_phase(s, valid(self.security)), found, progress)
+        if not (before_files and can_use_later(found.standings)):
+            found = self._carry_out(self._use, found, progress)
         return found.open
 
     def retire(

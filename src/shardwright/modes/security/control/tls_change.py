@@ -1,15 +1,17 @@
-"""`TlsChange`: changes ports and encryption of running servers to match their configuration files.
+"""`TlsChange`: changes ports and encryption of running servers to match `cluster.yml`.
 
-The files are written first, so a server that restarts meanwhile has the new settings at once. Nothing is remembered
+The cluster bus is either encrypted or not, so all servers and their files must switch together. Nothing is remembered
 between runs: the next run asks the servers for their settings and continues where a killed run stopped.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 
 from shardwright.errors import ApplyError
+from shardwright.interrupts import postponed
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, Phase, Until
 from shardwright.model.seat import Seat
@@ -31,6 +33,7 @@ from shardwright.modes.security.tls_phases import (
 from shardwright.ports import Answer, Clock, Command, ReplyError, Transport
 from shardwright.server.commands import config_set, config_set_all
 from shardwright.server.load import clients_at
+from shardwright.server.pending_settings import BUS_ENCRYPTION
 from shardwright.server.replies import number, parse_fields, parse_settings, text_of
 from shardwright.waiting import Wait
 
@@ -38,6 +41,8 @@ TIMEOUT = 5.0
 """Time limit in seconds for one command to one server, including the connection."""
 CLOSED = 0.25
 """Seconds until a server has closed each of its links at least once. It checks them ten times a second."""
+SWITCH_SECONDS = 30.0
+"""So long, a signal waits for the switch of the cluster bus to reach the files."""
 PACE = 0.1
 """Seconds between two checks while waiting."""
 
@@ -53,6 +58,7 @@ class TlsChange:
         reconnect: closes the run's connections. New ones are encrypted if possible.
         served: asks servers for the certificate that they present; None if `cluster.yml` has no TLS.
         writes_files: whether the same run updates the servers' files. If not, nothing is changed.
+        after_switch: writes the files that had to wait for the switch of the cluster bus.
     """
 
     transport: Transport
@@ -61,9 +67,10 @@ class TlsChange:
     reconnect: Callable[[], None]
     served: Callable[[Collection[Seat]], Mapping[Seat, str]] | None = None
     writes_files: bool = True
+    after_switch: Callable[[], object] = tuple
 
     def forecast(self, seats: Iterable[Seat]) -> tuple[Phase, ...]:
-        """The phases that a deploy carries out after it has written the files.
+        """The phases that a deploy carries out once the hosts have the certificates.
 
         Raises:
             PlanError: ``tls-unsupported``.
@@ -92,9 +99,15 @@ class TlsChange:
         phases = tls_phases(self._changes(seats)) if self.writes_files else ()
         if phases:
             refuse_blocked(self.transport, seats)
+        if not any(map(_switches_bus, phases)):
+            self.after_switch()  # an earlier run may have ended between the servers and the files
         for phase in phases:
-            with frame.running(phase):
-                self._carry_out(phase)
+            switches = _switches_bus(phase)
+            with postponed(SWITCH_SECONDS) if switches else nullcontext():
+                with frame.running(phase):
+                    self._carry_out(phase)
+                if switches:
+                    self.after_switch()
         if phases:
             self.reconnect()
 
@@ -168,6 +181,10 @@ class TlsChange:
             ports = {str(self.transport.endpoint(seat).peer_port) for seat in seats}
             return {seat: words for seat, answer in answers.items() if (words := _unlinked(answer, ports))}
         return {}
+
+
+def _switches_bus(phase: Phase) -> bool:
+    return any(isinstance(step, ChangeTls) and BUS_ENCRYPTION in dict(step.settings) for step in phase.steps)
 
 
 def _not_changed(phase: Phase, lacking: Mapping[Seat, str]) -> ApplyError:

@@ -176,9 +176,10 @@ def _admit(topology: Topology, context: RunContext) -> bool:
     logins = sentinel_passwords.forecast(topology, context)
     require_consent(Plan((), logins.hazards, ""), context.allowed)
     if context.rotation is not None and logins.before:
-        with context.recording_rotation():
-            context.rotation.admit(topology.all_servers, context.progress)
-        sentinel_passwords.admit(topology, context, context.rotation)
+        for before_files in (True, False):  # the order of the plan, also in a run that writes no files
+            with context.recording_rotation():
+                context.rotation.admit(topology.all_servers, context.progress, before_files=before_files)
+            sentinel_passwords.admit(topology, context, context.rotation, before_files=before_files)
     return logins.context.closing
 
 

@@ -9,20 +9,22 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from shardwright.engines.acl_roles import Role
 from shardwright.errors import ApplyError
 from shardwright.model.auth_state import AuthState, Credential
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Until, steps_of
 from shardwright.model.seat import Seat
-from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers
+from shardwright.model.security_steps import AdmitPassword, LimitUsers, RetirePassword, SetUsers, UsePassword
 from shardwright.model.sentinel_steps import TellPassword
 from shardwright.model.wire import Reply, ReplyError, Silence, refusal_of
 from shardwright.modes.run_context import RunContext
 from shardwright.modes.security.control.password_rotation import Rotation, Survey, refused
+from shardwright.modes.security.password_phases import can_use_later
 from shardwright.modes.sentinel.commands import PASSWORDS_ASKED, SAVE_SENTINEL, password_commands
 from shardwright.modes.sentinel.sentinel_users import reworded, sentinel_login, sentinel_security
 from shardwright.modes.sentinel.topology import Topology
-from shardwright.server.logins import accepted, listed_users, valid
+from shardwright.server.logins import accepted, is_previous_login, listed_users, valid
 from shardwright.server.replies import parse_settings
 from shardwright.spec.model import Security
 
@@ -47,16 +49,23 @@ def read_sentinels(seats: Iterable[Seat], rotation: Rotation) -> Survey:
 
 
 def _standing(replies: Sequence[Reply], security: Security) -> AuthState:
+    member = security.member_user(Role.SENTINEL)
     security, login = sentinel_security(security), sentinel_login(security)
     assert login is not None
     found = accepted(reworded(listed_users(replies), security), security)
     used = parse_settings(replies[1])
     uses = (used.get("sentinel-user", ""), used.get("sentinel-pass")) == (login.user, login.password.reveal())
-    return replace(found, replicates=uses)
+    uses_previous = is_previous_login(member, used.get("sentinel-user", ""), used.get("sentinel-pass", ""))
+    return replace(found, replicates=uses, uses_previous=uses_previous)
 
 
-def admitting_phases(found: Mapping[Seat, AuthState], rotation: Rotation) -> Iterator[Phase]:
-    """Make all Sentinels accept every valid password, and then use the new one. Open ones stay open."""
+def admitting_phases(
+    found: Mapping[Seat, AuthState], rotation: Rotation, *, before_files: bool = False
+) -> Iterator[Phase]:
+    """Make all Sentinels accept every valid password, and then use the new one. Open ones stay open.
+
+    For `before_files`, see `Rotation.admit`.
+    """
     if setting := tuple(SetUsers(seat, tuple(sorted(one.to_set))) for seat, one in found.items() if one.to_set):
         yield Phase("set the users of Sentinels", setting, Until.LOGGED_IN, LIMIT)
     lacking = tuple(
@@ -64,6 +73,8 @@ def admitting_phases(found: Mapping[Seat, AuthState], rotation: Rotation) -> Ite
     )
     if lacking:
         yield Phase("let Sentinels accept the new password", lacking, Until.LOGGED_IN, LIMIT)
+    if before_files and can_use_later(found):
+        return
     if telling := tuple(TellPassword(seat) for seat, one in found.items() if not one.replicates):
         yield Phase("let Sentinels use the new password", telling, Until.LOGGED_IN, LIMIT)
 
@@ -107,28 +118,39 @@ def forecast(topology: Topology, context: RunContext) -> Forecast:
     if servers.refusing:
         raise refused(servers.refusing, rotation.security)
     sentinels = survey(topology, rotation)
-    before, after = rotation.forecast(servers)
+    of_servers, after = rotation.forecast(servers)
+    # What can wait for the files comes last.
+    waiting = [phase for phase in of_servers if _is_use(phase) and can_use_later(servers.standings)]
+    first = [phase for phase in of_servers if phase not in waiting]
+    first += admitting_phases(sentinels.standings, rotation, before_files=True)
+    waiting += [phase for phase in admitting_phases(sentinels.standings, rotation) if phase not in first]
     transport = rotation.transport_with_working_logins(
         replace(servers, entered={**servers.entered, **sentinels.entered})
     )
     text = "the Sentinels need no password now; clients that send it only to servers would no longer find the primary"
     return Forecast(
         replace(context, transport=transport, closing=servers.open),
-        (*before, *admitting_phases(sentinels.standings, rotation)),
+        (*first, *waiting),
         (*retiring_phases(sentinels.standings, rotation), *after),
         (Hazard(HazardKind.DISCONNECTS_CLIENTS, topology.name, text),) if sentinels.open and not servers.open else (),
     )
 
 
-def admit(topology: Topology, context: RunContext, rotation: Rotation) -> None:
-    """Make all Sentinels accept and use the new password. They still accept the old one.
+def _is_use(phase: Phase) -> bool:
+    return any(isinstance(step, UsePassword) for step in phase.steps)
+
+
+def admit(topology: Topology, context: RunContext, rotation: Rotation, *, before_files: bool) -> None:
+    """Make all Sentinels accept and use the new password. They still accept the old one. See `admitting_phases`.
 
     Raises:
         ObservationError: ``password-refused``.
         ApplyError: ``password-not-admitted``, ``step-refused``.
     """
-    while phase := next(admitting_phases((found := survey(topology, rotation)).standings, rotation), None):
+    found = survey(topology, rotation)
+    while phase := next(admitting_phases(found.standings, rotation, before_files=before_files), None):
         _carry_out(phase, found, topology, context, rotation)
+        found = survey(topology, rotation)
 
 
 def retire(topology: Topology, context: RunContext, rotation: Rotation) -> None:

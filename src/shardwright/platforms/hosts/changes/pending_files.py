@@ -5,16 +5,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from shardwright.engines import VersionRange, engine_of
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
+from shardwright.platforms.hosts.changes.actions import RenameMark
 from shardwright.platforms.hosts.changes.plan import Change, file_changes
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
-from shardwright.server.pending_settings import FileChange, has_switch
+from shardwright.server.config_lines import values_of
+from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, has_switch
 from shardwright.server.restore_access import PREFIX
 
 
@@ -42,6 +44,28 @@ def switches_servers(blueprint: Blueprint, state: HostState) -> bool:
     """Whether `has_switch` holds for the file of a running server."""
     edits = (_edit_of(file, blueprint, state) for file in blueprint.files)
     return any(edit is not None and edit.running and has_switch(edit.before, edit.wanted) for edit in edits)
+
+
+def awaiting_bus(changes: Sequence[Change], blueprint: Blueprint, state: HostState) -> list[Change]:
+    """Those of the changes that must wait until the running servers turn the encryption of their bus on or off.
+
+    These are their files, and the guard, which asks their peers in the same way. None can wait if this run has to start a
+    server on the host, or renames the host: both need the new guard.
+    """
+    paths = {server.config for server in blueprint.servers}
+    for file in blueprint.files:
+        if file.path in paths and not _switches_bus(_edit_of(file, blueprint, state)):
+            return []
+    if not paths or any(isinstance(change.action, RenameMark) for change in changes):
+        return []
+    paths.add(blueprint.guard)
+    return [change for change in changes if isinstance(change.action, File) and change.action.path in paths]
+
+
+def _switches_bus(edit: FileChange | None) -> bool:
+    if edit is None or not edit.running or not edit.before:
+        return False
+    return values_of(edit.before).get(BUS_ENCRYPTION) != values_of(edit.wanted).get(BUS_ENCRYPTION)
 
 
 def _edit_of(file: File, blueprint: Blueprint, state: HostState) -> FileChange | None:
