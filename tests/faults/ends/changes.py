@@ -103,7 +103,8 @@ VERBS = (
     _verb("start", preparation="stopped", way_out="shardwright start"),
     _verb("remove", "remove --allow stops-servers", platforms=ON_HOSTS, way_out="shardwright (deploy|start)"),
     _verb("backup", BACKUP, preparation="backup_key"),
-    _verb("restore-keys", f"{RESTORE} --keys *ballast", preparation="deleted_keys"),
+    # After a crash, a restore can't know which keys clients have deleted, and asks for --start-over.
+    _verb("restore-keys", f"{RESTORE} --keys *ballast --start-over", preparation="deleted_keys"),
     _verb(
         "rebuild", RESTORE, platforms=ON_HOSTS, preparation="only_a_backup", way_out="restore|from.backup", quiet=True
     ),
