@@ -14,7 +14,6 @@ import socket
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from pathlib import Path
 from types import TracebackType
 
 from shardwright.adapters.socket_directory import socket_directory
@@ -83,7 +82,7 @@ class LoggedInSocket:
         self._seat, self._open_stream, self._login, self._seats = seat, open_stream, login, seats
         self._directory = socket_directory(seat.name[:LONGEST_NAME])
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        self.path = Path(self._directory.name) / seat.name[:LONGEST_NAME]
+        self.path = self._directory.path / seat.name[:LONGEST_NAME]
 
     def __enter__(self) -> LoggedInSocket:
         """Log in once, so that a wrong password is an error here. Then listen.

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import os
 import socket
-import tempfile
 from pathlib import Path
 
-_PREFIX = "shardwright-"
+from shardwright.adapters.scratch import FALLBACK, ScratchDirectory
+
 _LONGEST = 103
 """Bytes in the path of a socket on macOS and BSD. Linux allows 107."""
 
 
-def socket_directory(name: str) -> tempfile.TemporaryDirectory[str]:
+def socket_directory(name: str) -> ScratchDirectory:
     """A private directory with room for the socket `name`: in ``$TMPDIR``, or in /tmp if that path is too long."""
-    usual = tempfile.TemporaryDirectory(prefix=_PREFIX)
-    if len(os.fsencode(f"{usual.name}/{name}")) <= _LONGEST:
+    usual = ScratchDirectory()
+    if len(os.fsencode(usual.path / name)) <= _LONGEST:
         return usual
     usual.cleanup()
-    return tempfile.TemporaryDirectory(prefix=_PREFIX, dir="/tmp")
+    return ScratchDirectory(FALLBACK)
 
 
 def open_socket(path: Path, timeout: float) -> socket.socket:

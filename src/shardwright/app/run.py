@@ -9,6 +9,7 @@ from functools import partial
 from pkgutil import resolve_name
 from platform import system
 
+from shardwright.adapters.scratch import delete_abandoned
 from shardwright.app import run_record
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
@@ -70,6 +71,7 @@ def run(environment: Environment, request: Request, front_end: FrontEnd) -> Outc
         ShardwrightError: the run was refused, or has failed. It is recorded. An unhealthy cluster is no error.
     """
     verb = verb_of(request)
+    delete_abandoned()
     with ExitStack() as opened:
         try:
             with unchanged():

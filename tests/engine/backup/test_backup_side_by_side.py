@@ -166,7 +166,8 @@ def test_a_damaged_snapshot_stops_the_other_copies_and_leaves_nothing(
 
 
 @pytest.mark.long
-def test_a_signal_ends_all_copies_and_leaves_no_plain_file(site: Site, tmp_path: Path) -> None:
+@pytest.mark.parametrize("killed", [False, True])
+def test_a_signal_ends_all_copies_and_leaves_no_plain_file(site: Site, tmp_path: Path, killed: bool) -> None:
     identity, recipients, scratch, sets = (tmp_path / name for name in ("identity", "recipients", "scratch", "sets"))
     program("age-keygen", "-o", identity)
     recipients.write_bytes(program("age-keygen", "-y", identity))
@@ -176,9 +177,14 @@ def test_a_signal_ends_all_copies_and_leaves_no_plain_file(site: Site, tmp_path:
     environment = {**os.environ, "SHARDWRIGHT_PASSWORD": PASSWORD, "TMPDIR": str(scratch)}
     with delayed(site), subprocess.Popen(command, env=environment) as process:
         wait_for(lambda: waiting_copies(site) == 3, "all three wait", 60)
-        process.terminate()
-        assert process.wait(60) == 128 + signal.SIGTERM
-    assert ([*sets.iterdir()], [*scratch.rglob("*.rdb")]) == ([], [])
+        process.send_signal(signal.SIGKILL if killed else signal.SIGTERM)
+        assert process.wait(60) == (-signal.SIGKILL if killed else 128 + signal.SIGTERM)
+    if killed:
+        assert len([*scratch.rglob("*.rdb")]) == 3
+        subprocess.run(command, env=environment, check=True, timeout=300)
+    else:
+        assert [*sets.iterdir()] == []
+    assert [*scratch.rglob("*.rdb")] == []
 
 
 @pytest.mark.long

@@ -5,7 +5,6 @@ Only the snapshots and the deletion of local sets need the lock: a slow copy mus
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
@@ -56,9 +55,9 @@ def back_up(session: Session) -> None:
     second = read_destination(session.environment.spec, request.copy_to, request.via)
     if isinstance(place, Remote):
         remote_store(place).require_usable()
-    with ExitStack() as temporary, ExitStack() as lock:
+    with ExitStack() as lock:
         context = lock.enter_context(undisturbed(session))
-        execute(session, _Backup(session, context, place, second, lock, temporary))
+        execute(session, _Backup(session, context, place, second, lock))
 
 
 @dataclass
@@ -70,7 +69,6 @@ class _Backup(Job[BackupStep]):
         place: where the set goes.
         second: where a copy of it goes, if any.
         lock: holds the cluster's lock until it is closed.
-        temporary: deletes the set on this machine in the end, if its place is remote.
     """
 
     session: Session
@@ -78,7 +76,6 @@ class _Backup(Job[BackupStep]):
     place: Place
     second: Destination | None
     lock: ExitStack
-    temporary: ExitStack
     _sources: Sources = field(init=False)
     _folder: Path = field(init=False)
     _backup: BackupSet = field(init=False)
@@ -128,8 +125,6 @@ class _Backup(Job[BackupStep]):
 
     def _save(self) -> None:
         self._folder, self._backup = save_set(self.session, self.context, self._sources, self.place)
-        if isinstance(self.place, Remote):
-            self.temporary.callback(shutil.rmtree, self._folder, ignore_errors=True)
         if self._transfers:
             self.lock.close()
 

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.app.session import Session
 from shardwright.engines import Version
 from shardwright.errors import ApplyError
@@ -48,8 +48,8 @@ def local_engine(server: Path | None = None) -> Iterator[Path]:
         text = f"the bundled engine runs only on Linux; this machine is {platform.system()}"
         raise ApplyError("local-engine-failed", text, hint=_OWN_SERVER)
     facts = facts_of(default_bundle())
-    with TemporaryDirectory(prefix="shardwright-") as directory:
-        target = Path(directory) / "engine"
+    with ScratchDirectory() as directory:
+        target = directory / "engine"
         words = ["sh", "-s", facts.archive, facts.sha256, str(target), str(target.with_name("current"))]
         done = subprocess.run(
             words, input=facts.install_script, capture_output=True, text=True, timeout=SECONDS, check=False
@@ -102,7 +102,7 @@ def image_engine(session: Session) -> Path | None:
     pods, spec = session.platform, session.environment.spec
     if not isinstance(pods, KubernetesPlatform):
         return None
-    directory = Path(session.resources.enter_context(TemporaryDirectory(prefix="shardwright-")))
+    directory = session.resources.enter_context(ScratchDirectory())
     template = pods.pod_template(set_name(spec.name, declared_seats(spec)[0].shard))
     try:
         with reporting(session.progress, "copy the engine of the servers' image"):

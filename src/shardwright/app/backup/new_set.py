@@ -7,7 +7,6 @@ snapshots, or in none.
 from __future__ import annotations
 
 import shutil
-import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
@@ -15,6 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from shardwright.adapters import run_metadata
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.app.backup.copy_attempt import CopyAttempt
 from shardwright.app.backup.data_access import (
     finish_restore,
@@ -106,7 +106,7 @@ def _shards(session: Session, transport: Transport) -> tuple[tuple[ShardState, .
 
 
 def save_set(session: Session, context: RunContext, sources: Sources, place: Place) -> tuple[Path, BackupSet]:
-    """Save a set in `place`, or in the temporary directory if that is remote. Return its folder and its manifest.
+    """Save a set in `place`, or in a directory that ends with the run if that is remote. Return folder and manifest.
 
     If that fails, remove the set; but after a full disk, keep the shards that are complete. Steps enter the run's record
     only when the set is complete: until then, there is no backup, and the servers are as they were.
@@ -116,7 +116,7 @@ def save_set(session: Session, context: RunContext, sources: Sources, place: Pla
     """
     request, owner = session.request, owner_of(session.environment, session.platform)
     name = owner.set_name(run_metadata.now().strftime(TIME_FORMAT))
-    directory = place if isinstance(place, Path) else Path(tempfile.gettempdir())
+    directory = place if isinstance(place, Path) else session.resources.enter_context(ScratchDirectory())
     resumed = interrupted_set(directory, owner) if request.resume else None
     folder = resumed or create_set(directory, name, shared=bool(request.group))
     writer = SetWriter(folder, request.recipients, request.signing_key, request.group)

@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from dataclasses import replace
 from itertools import groupby
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.app.backup.chosen_set import chosen_set
 from shardwright.app.backup.freshness import recorded_drill
 from shardwright.app.backup.loaded_sets import note_loaded
@@ -179,7 +179,7 @@ def _throw_away_cluster(program: Path, environment: Environment) -> Iterator[Env
     text = SPEC.format(name=environment.spec.name, engine=product, shards=len(ports), address=ADDRESS, ports=named)
     spec = replace(loads(text, env={"PASSWORD": password})[0], modules=local_modules(environment.spec, program))
     with (
-        TemporaryDirectory(prefix="shardwright-") as directory,
-        throw_away_servers(program, ports, Secret(password), Path(directory), RealClock(), spec.modules),
+        ScratchDirectory() as directory,
+        throw_away_servers(program, ports, Secret(password), directory, RealClock(), spec.modules),
     ):
         yield replace(environment, spec=spec, warnings=())

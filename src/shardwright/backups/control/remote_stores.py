@@ -16,10 +16,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from pathlib import Path, PurePath, PurePosixPath
-from tempfile import TemporaryDirectory
 from typing import Any
 
 from shardwright.adapters.clock import RealClock
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.backups.control import programs
 from shardwright.backups.manifest import MANIFEST, from_json, is_file_of_set, is_torn
 from shardwright.backups.retention import ListedSet
@@ -122,12 +122,12 @@ class RemoteStore(ABC):
             PlanError: ``backup-lacks-space``.
         """
         need = sum(self._sizes[name].values())
-        with TemporaryDirectory(prefix="shardwright-") as directory:
+        with ScratchDirectory() as directory:
             if need > (free := shutil.disk_usage(directory).free):
-                text = f"{self._place / name} has {size(need)}, but {Path(directory).parent} has {size(free)} free"
+                text = f"{self._place / name} has {size(need)}, but {directory.parent} has {size(free)} free"
                 raise PlanError("backup-lacks-space", text, hint="set TMPDIR to a directory with more free space")
             with self._reading():
-                folder = self._download(name, Path(directory) / "set", need)
+                folder = self._download(name, directory / "set", need)
             yield folder
 
     def upload(self, folder: Path) -> None:

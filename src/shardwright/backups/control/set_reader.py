@@ -7,8 +7,8 @@ from collections.abc import Collection, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import damage, read_set
 from shardwright.backups.control.file_parts import file_parts
@@ -54,8 +54,8 @@ class SetReader:
         if not file.endswith(ENCRYPTED):
             yield self.files / file
             return
-        with TemporaryDirectory(prefix="shardwright-") as directory:
-            target = Path(directory) / file.removesuffix(ENCRYPTED)
+        with ScratchDirectory() as directory:
+            target = directory / file.removesuffix(ENCRYPTED)
             programs.decrypt(self.files / file, target, self._key())
             yield target
 

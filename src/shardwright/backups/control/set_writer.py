@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from shardwright.adapters.clock import RealClock
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.backups.control import programs
 from shardwright.backups.control.backup_directory import checksum, create_file, sync, writing
 from shardwright.backups.manifest import ENCRYPTED, MANIFEST, SIGNATURE, note_from_json, note_to_json, to_json
@@ -53,10 +53,10 @@ class SetWriter:
         """Provide a path to write a file to. Then call `store`. After an error in the block, the set has no such file."""
         target = self.path(name)
         try:
-            with writing(target), TemporaryDirectory(prefix="shardwright-") as directory:
+            with writing(target), ScratchDirectory() as directory:
                 for old in (name, name + ENCRYPTED):
                     (self.folder / old).unlink(missing_ok=True)
-                yield Path(directory) / name if self.recipients else target
+                yield directory / name if self.recipients else target
         except BaseException:
             with writing(target):
                 target.unlink(missing_ok=True)

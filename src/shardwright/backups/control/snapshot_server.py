@@ -53,7 +53,7 @@ class SnapshotServer:
     def __init__(self, program: Path, file: Path, modules: Sequence[Module] = (), settings: Settings = _NONE) -> None:
         self._program, self._file, self._modules, self._settings = program, file, modules, settings
         self._directory = socket_directory("socket")
-        self._path = Path(self._directory.name) / "socket"
+        self._path = self._directory.path / "socket"
         self._running = ExitStack()
         self._server: LocalServer
 
@@ -71,7 +71,7 @@ class SnapshotServer:
             "appendonly": "no",
             **self._settings,
         }
-        directory = Path(self._directory.name)
+        directory = self._directory.path
         self._server = self._running.enter_context(local_server(self._program, directory, settings, self._modules))
         return self
 

@@ -14,9 +14,10 @@ from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from tempfile import TemporaryDirectory, gettempdir
+from tempfile import gettempdir
 
 from shardwright.adapters.clock import RealClock
+from shardwright.adapters.scratch import ScratchDirectory
 from shardwright.backups.control.snapshot_check import check_process
 from shardwright.engines.snapshot_formats import format_in
 from shardwright.errors import PlanError
@@ -121,7 +122,7 @@ def unreadable(text: str, hint: str) -> PlanError:
 def _unpacked(path: Path, held: ExitStack) -> Path:
     """Return a private copy of a file without its compression by gzip."""
     try:
-        copy = Path(held.enter_context(TemporaryDirectory(prefix="shardwright-"))) / "dump.rdb"
+        copy = held.enter_context(ScratchDirectory()) / "dump.rdb"
         with gzip.open(path) as packed, copy.open("wb") as plain:
             head = packed.read(EDGE)
             plain.write(head)

@@ -73,7 +73,7 @@ class Relay:
     def __init__(self, access: SourceAccess, shard: SourceShard, program: Path, modules: Sequence[Module]) -> None:
         self.shard, primary = shard, shard.primary
         with ExitStack() as running:
-            directory = Path(running.enter_context(socket_directory("socket")))
+            directory = running.enter_context(socket_directory("socket"))
             self._path = directory / "socket"
             link = ReplicationLink(lambda: access.connect(primary, access.endpoint(primary), SECONDS), access.login)
             self.link = running.enter_context(closing(link))
