@@ -133,7 +133,7 @@ STAGES = {Command.DEPLOY: deploy_without_files, Command.APPLY: stages.apply, Com
 @pytest.fixture(autouse=True)
 def without_connections():
     unused = dict.fromkeys(
-        ("await_loaded", "release_writes", "undo_leftovers", "unfinished_findings", "prove"), lambda *_, **__: ()
+        ("await_loaded", "end_pause_of_stop", "undo_leftovers", "unfinished_findings", "prove"), lambda *_, **__: ()
     )
     no_backups = SimpleNamespace(**dict.fromkeys(("for_stale", "for_lost", "for_all_damaged"), lambda *_: ""))
     with (

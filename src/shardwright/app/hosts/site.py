@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import starmap
@@ -404,11 +404,26 @@ class HostSite(RunHosts):
                 continue
             if stage is Stage.SERVICES:
                 before_start()
+                self._end_pause_of_stop()
             self.change(stage.value, partial(due_changes, stage))
 
     def save_settings(self, names: Collection[str] | None = None) -> None:
         """See `Site.save_settings`."""
         self.pending.save(names)
+
+    def _end_pause_of_stop(self) -> None:
+        """If Sentinels are about to start beside running servers, a killed stop may have paused the primary."""
+        starts_sentinels = False
+        for _, blueprint, state in self._observed():
+            for instance in blueprint.instances:
+                if instance not in blueprint.servers and not is_running(instance, state, blueprint.manager):
+                    starts_sentinels = True
+        running = check_passwords.running_seats(self.included, self.session.environment.servers)
+        if starts_sentinels and running:
+            from shardwright.modes.replication.control.last_writes import end_pause_of_stop  # rarely needed
+
+            with closing(self.session.transport()) as transport:
+                end_pause_of_stop(running, transport)
 
     def unproved_firewalls(self) -> list[str]:
         """The names of the hosts whose firewall rules will change, or were never proved. Ask before `configure`."""

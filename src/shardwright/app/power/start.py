@@ -19,7 +19,7 @@ from shardwright.model.plan import Lead, Phase, Plan, Promote, SetAside, Step
 from shardwright.model.process import seat_name
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
-from shardwright.modes.replication.control.last_writes import await_loaded, release_writes
+from shardwright.modes.replication.control.last_writes import await_loaded, end_pause_of_stop
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 
@@ -83,10 +83,10 @@ class _Starting(Job[StartStep]):
         elif _has(phase, Promote):
             recovery.promote(self.session, self._to_promote[:1])
         elif _has(phase, Start):
-            self._await_loaded()  # a killed run may have started the primaries
+            self._resume_running()  # a killed run may have started the primaries
             self.power.start([step.node for step in phase.steps if isinstance(step, Start)], progress)
         else:
-            self._await_loaded()
+            self._resume_running()
             self.power.release(progress)
 
     def rest(self, plan: Plan[StartStep]) -> Plan[StartStep]:
@@ -110,7 +110,6 @@ class _Starting(Job[StartStep]):
     def finish(self) -> None:
         session = self.session
         with session.context() as context:
-            release_writes(session.environment.servers.nodes, context.transport)
             session.mode.await_ready(context)
             undo_leftovers(session.environment.servers, context, sharded=session.environment.spec.mode.sharded)
             if self._surveyed:  # replicas may have taken over, so that one host has most primaries
@@ -126,8 +125,10 @@ class _Starting(Job[StartStep]):
                 yield Phase(title, tuple(map(Start, seats)))
         yield Phase("end the stop", (Release(),) if self.power.is_held() else ())
 
-    def _await_loaded(self) -> None:
+    def _resume_running(self) -> None:
+        """Let the servers that run take writes, and wait until they have loaded their data."""
         with self.session.context() as context:
+            end_pause_of_stop(self.session.environment.servers.nodes, context.transport)
             await_loaded(self.session.environment.servers.nodes, context)
 
 

@@ -21,11 +21,12 @@ from shardwright.modes.replication.stop_hazards import SETTINGS, CopyState, copy
 from shardwright.ports import RequireLock, Transport
 from shardwright.server.commands import RELEASE_WRITES, hold_writes
 from shardwright.server.replies import Unreadable, parse_fields, parse_settings, printable, text_of
+from shardwright.server.temporary_settings import STOPPING
 from shardwright.waiting import STALL_LIMIT, Wait
 
 TIMEOUT = 10.0
 """Time limit in seconds for one answer."""
-PAUSE = 120.0
+PAUSE = 20.0
 """Seconds after which paused writes continue by themselves, for example if the run is killed."""
 CATCH_UP_LIMIT = 30.0
 """Time limit in seconds for the replicas to confirm the last write."""
@@ -71,17 +72,24 @@ def writes_paused(primaries: Collection[Seat], context: PauseContext) -> Iterato
         ApplyError: ``step-refused``, ``wait-timed-out``.
     """
     transport = context.transport
+
+    def lag() -> str:
+        behind = _behind(primaries, transport)
+        if behind:
+            _pause(primaries, transport)  # the wait may be longer than one pause
+        return behind
+
     context.require_lock()
     try:
         for seat, answer in _pause(primaries, transport).items():
             if why := refusal_of(answer):
                 hint = "fix what the server reports; then run the same command again"
                 raise ApplyError("step-refused", f"{seat} did not pause writes: {why}", hint=hint)
-        _wait("pause writes", CATCH_UP_LIMIT, lambda: _behind(primaries, transport), context)
+        _wait("pause writes", CATCH_UP_LIMIT, lag, context)
         with _renewing_pause(primaries, transport):
             yield
     except BaseException:
-        release_writes(primaries, transport)
+        _release_writes(primaries, transport)
         raise
 
 
@@ -107,8 +115,26 @@ def _renewing_pause(primaries: Collection[Seat], transport: Transport) -> Iterat
         renewal.join(2 * TIMEOUT)
 
 
-def release_writes(seats: Iterable[Seat], transport: Transport) -> None:
-    """End the pause of a stop that failed or was killed. Does nothing to a server without a pause."""
+def mark_stopping(seats: Iterable[Seat], transport: Transport) -> None:
+    """Note on these servers that a stop has begun. One that refuses the mark can still be stopped."""
+    transport.ask(dict.fromkeys(seats, (STOPPING.command(),)), timeout=TIMEOUT)
+
+
+def end_pause_of_stop(seats: Iterable[Seat], transport: Transport) -> None:
+    """End the pause that a killed stop has left. Do that before Sentinels start: they would replace a paused primary.
+
+    Any other pause stays. That of a failover keeps a former primary from confirming writes that it would lose.
+    """
+    answers = transport.ask(dict.fromkeys(seats, (("CONFIG", "GET", STOPPING.name),)), timeout=TIMEOUT)
+    marked = []
+    for seat, answer in answers.items():
+        if not isinstance(answer, Silence) and STOPPING.pair in parse_settings(answer[0]).items():
+            marked.append(seat)
+    if marked:
+        _release_writes(marked, transport)
+
+
+def _release_writes(seats: Iterable[Seat], transport: Transport) -> None:
     transport.ask(dict.fromkeys(seats, (RELEASE_WRITES,)), timeout=TIMEOUT)
 
 
