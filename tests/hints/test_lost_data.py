@@ -89,10 +89,11 @@ def test_a_deploy_after_a_killed_restore(lost: Local, verb: str) -> None:
     with lost.start_shardwright(*RESTORE.split()[1:]) as restore:
         read_until(restore, "B): done")
         restore.kill()
-    typed = advised("restore-unfinished", prints(DEPLOY, lost), f"shardwright {verb}")
-    succeeds(typed.replace("DIRECTORY", "sets"), lost)
+    typed = advised("restore-unfinished", prints(DEPLOY, lost), "shardwright deploy")
     if verb == "deploy":
+        succeeds(typed.replace("DIRECTORY", "sets"), lost)
         assert has_all_keys(lost)
     else:
+        succeeds(f"shardwright remove . --delete-data {lost.name}", lost)
         succeeds(DEPLOY, lost)
         assert clients(lost).mget_nonatomic([*KEYS]) == [None] * len(KEYS)

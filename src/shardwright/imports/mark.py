@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.wire import Reply
 from shardwright.server.commands import list_library
@@ -24,6 +26,10 @@ FILES = "files:"
 """How the `source` of an import of files begins."""
 TALLIED = {"writes": "tallied"}
 """The `details` of an import that counts its own writes. Version 0.3.0 did not."""
+CUTTING_OVER = "cutting over; the source may be fenced"
+"""The state of a mark from just before the fence."""
+PROVED = "cut over"
+"""The state of a mark from the moment when clients may write to the target. Its keys are then no longer ours."""
 _FIELDS = re.compile(rb"^-- (\{.*\})$", re.MULTILINE)
 
 
@@ -49,7 +55,21 @@ class ImportMark:
 
     def finding(self, cluster: str) -> Finding:
         """Return what `status` and `verify` report."""
-        hint = "if it is no longer running, run the same import again: it continues, and asks before it undoes a write"
+        source = shlex.quote(printable(self.name, 2_000))
+        cut_over = f"shardwright import {ENVIRONMENT} --from {source} --cut-over --allow fences-source"
+        if self.state == PROVED:
+            text = f"{self}: all keys are here, and clients may have switched"
+            hint = f"do not lift the fence. If it is no longer running, end it, with the same logins: {cut_over}"
+            return Finding("import-unfinished", Severity.ERROR, cluster, text, hint)
+        if self.state == CUTTING_OVER:
+            hint = (
+                f"if it is no longer running, end it, with the same logins: {cut_over}  Or let the source take writes "
+                f"again: shardwright import {ENVIRONMENT} --from {source} --lift-fence"
+            )
+        else:
+            hint = (
+                "if it is no longer running, run the same import again: it continues, and asks before it undoes a write"
+            )
         return Finding("import-unfinished", Severity.ERROR, cluster, f"{self}, so keys may be missing or stale", hint)
 
     @property

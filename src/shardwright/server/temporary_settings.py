@@ -87,6 +87,8 @@ LAST_SAVE = TemporarySetting(ON_EXIT, "save", "takeover", Undo.SAME_VERB)
 """It can't be told from a user's own, which may be all that saves a cache."""
 FENCE = TemporarySetting(_MIN_REPLICAS, "", "cut-over", Undo.SAME_VERB)
 FENCE_LAG = TemporarySetting("min-replicas-max-lag", "10", "cut-over", Undo.SAME_VERB)
+FENCED = 1_000_000
+"""Added to the value of `FENCE`. Twice, if that of `FENCE_LAG` was 0, which turns it off and so had to change, too."""
 RESTORING_SHARD = TemporarySetting("busy-reply-threshold", "86400001", "restore", Undo.SAME_VERB)
 WHILE_RESTORING = (
     TemporarySetting("cluster-require-full-coverage", "no", "restore", Undo.SAME_VERB),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import shlex
+import signal
 import socket
 import subprocess
 import time
@@ -527,6 +528,32 @@ def test_a_run_that_is_killed_after_its_proof_never_copies_over_new_writes(tmp_p
             again.process.wait(240)
             assert cluster.get("key:1") == b"new"
         assert "no key is copied again" in again.output or "overwrites-keys" in again.output  # the mark may be gone
+
+
+@long
+@pytest.mark.parametrize("way", ["--cut-over", "--lift-fence"])
+def test_status_has_both_ways_out_of_a_killed_cut_over(source, into, way) -> None:
+    into.signalled("SIGKILL", "imports.control.fence.Fence.require_set", url_of(source), *CUT_OVER).ends(
+        -signal.SIGKILL
+    )
+    assert not takes_writes(source)
+    status = into.run("status", ".").ends(1)
+    line = advised("import-unfinished", status, f"shardwright import . --from {url_of(source)} {way}")
+    into.run(*shlex.split(line)[1:]).ends()
+    assert contents(into.primaries()) == contents([source])
+    assert takes_writes(source) == (way == "--lift-fence")
+
+
+@long
+def test_after_its_proof_status_only_offers_to_end_a_killed_cut_over(source, into) -> None:
+    proof = "app.imports.cut_over.CutOver.fence_and_prove"
+    into.signalled("SIGKILL", proof, url_of(source), *CUT_OVER).ends(-signal.SIGKILL)
+    into.primaries()[0].execute_command("SET", "key:1", "newer")
+    status = into.run("status", ".").ends(1)
+    assert "--lift-fence" not in status
+    into.run(*shlex.split(advised("import-unfinished", status, "shardwright"))[1:]).ends()
+    assert not into.is_marked()
+    assert into.primaries()[0].execute_command("GET", "key:1") == b"newer"
 
 
 @long

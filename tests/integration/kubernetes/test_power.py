@@ -9,6 +9,7 @@ from tests.kit.pods.reconciling import reconciler_of
 from tests.kit.pods.sentinel_pods import MODE, SentinelPods, no_write_lost
 from tests.kit.projects.environments import CANARY
 from tests.kit.traffic.writer import writing
+from tests.kit.waiting import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -80,3 +81,22 @@ def test_sentinels_keep_their_primary(pods):
             assert pods.uids() == set()
             does(pods, "start")
         assert (ha.primary(), ha.watch("cache-server-0")["config-epoch"]) == ("cache-server-1", epoch)
+
+
+def test_an_interrupted_stop_starts_the_pods_again_and_status_names_a_killed_one(pods):
+    does(pods, "deploy")
+    before = roles(pods)
+    with pods.start("stop", "--allow=stops-servers") as stop:
+        assert any("stop replicas" in line for line in stop.stdout)
+        stop.terminate()
+        output = stop.stdout.read()
+    assert stop.returncode == 143, output
+    assert roles(pods) == before, output
+
+    with pods.start("stop", "--allow=stops-servers") as stop:
+        assert any("stop replicas: cache" in line for line in stop.stdout)
+        stop.kill()
+    wait_for(lambda: len(pods.uids()) <= 3, "the end of the replicas", limit=120)
+    _, status = pods.run("status")
+    assert "[stop-incomplete]" in status or "[deployment-stopped]" in status, status
+    assert "shardwright start" in status

@@ -1,7 +1,10 @@
 """What a run leaves if a signal ends it: half a stop, or a temporary setting. Real servers under Sentinels."""
 
+from signal import SIGINT, SIGKILL, SIGTERM
+
 import pytest
 from redis.sentinel import Sentinel
+from tests.kit.failures.signalled_run import signalled
 from tests.kit.hints.advice import advised
 from tests.kit.projects.environments import CANARY, client
 from tests.kit.projects.local_cluster import claimed
@@ -81,4 +84,62 @@ def test_other_verbs_undo_them_too(local, verb):
         leave_what_a_killed_restart_leaves(port)
     chosen = [f"here:{local.ports[2]}"] if verb == "restart" else []
     assert (done := local.shardwright(verb, ".", *chosen)).code == 0, done
+    assert_serves_as_before(local)
+
+
+@pytest.mark.parametrize(
+    ("number", "effect", "nth", "by_pyinfra"),
+    [
+        (SIGTERM, "^stop", 2, False),
+        pytest.param(SIGINT, "CONFIG SET", 1, False, marks=long),
+        pytest.param(SIGINT, "^stop", 1, False, marks=long),
+        pytest.param(SIGINT, "^stop", 3, False, marks=long),
+        pytest.param(SIGINT, "CLIENT PAUSE", 1, True, marks=long),
+        pytest.param(SIGTERM, "^stop", 1, True, marks=long),
+    ],
+)
+def test_an_interrupted_stop_leaves_it_serving(local, number, effect, nth, by_pyinfra):
+    words = STOP
+    if by_pyinfra:
+        script = local.directory / "halt.py"
+        script.write_text('from shardwright.deploys import stop\nstop("cluster.yml", allow=["stops-servers"])\n')
+        words = ("pyinfra", "-y", "inventory.py", str(script))
+    done = signalled(local, number, effect, *words, nth=nth)
+    assert done.code == 128 + number, done
+    assert_serves_as_before(local)
+
+
+@pytest.mark.parametrize(
+    ("effect", "nth", "verb"),
+    [
+        ("CLIENT PAUSE", 1, "start"),
+        pytest.param("CLIENT PAUSE", 1, "deploy", marks=long),
+        pytest.param("^stop", 1, "stop", marks=long),
+        pytest.param("^stop", 2, "start", marks=long),
+    ],
+)
+def test_status_names_a_killed_stop_and_both_ways_to_end_it(local, effect, nth, verb):
+    assert (killed := signalled(local, SIGKILL, effect, *STOP, nth=nth)).code == -SIGKILL, killed
+    status = local.shardwright("status", ".")
+    assert "a stop has not finished" in status.out, status
+    assert "lower min-replicas-to-write" not in status.err
+    line = (
+        "shardwright deploy ."
+        if verb == "deploy"
+        else advised("stop-incomplete", status.out + status.err, f"shardwright {verb}")
+    )
+    assert (done := local.shardwright(*line.split()[1:])).code == 0, done
+    if verb == "stop":
+        assert local.servers() == []
+        assert (done := local.shardwright("start", ".")).code == 0, done
+    assert_serves_as_before(local)
+
+
+@long
+def test_a_stop_that_fails_before_the_servers_starts_the_sentinels_again(local):
+    primary = at(local.ports[0])
+    primary.execute_command("ACL SETUSER default -client|pause")
+    failed = local.shardwright(*STOP[1:])
+    primary.execute_command("ACL SETUSER default +@all")
+    assert "did not pause writes" in failed.err, failed
     assert_serves_as_before(local)

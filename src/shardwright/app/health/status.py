@@ -8,18 +8,20 @@ from dataclasses import replace
 from shardwright.app.data_safety.missing_keys import with_missing_keys
 from shardwright.app.data_safety.unfinished_restore import closed, keeps_clients_out, locked_out, unfinished_findings
 from shardwright.app.health.silence_causes import with_silence_causes
+from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
 from shardwright.report.causes import causes_first
 
-_OF_A_RESTORE = ("restore-unfinished", "user-unlike", "users-differ", "replication-password", "replication-login")
-"""While a restore keeps clients out, the logins are its own. Only that restore may change them back."""
-
 
 def status(session: Session) -> Report:
     """Report what one look at the servers finds. Causes come first. A silent server is a finding, not an error."""
+    return session.told(with_unfinished_run_first(_look_with_any_password(session)))
+
+
+def _look_with_any_password(session: Session) -> Report:
     try:
         report = _look(session)
     except ObservationError as error:
@@ -30,8 +32,7 @@ def status(session: Session) -> Report:
             return report
     session.use(closed(session.environment), session.platform)
     report = _look(session)
-    others = (finding for finding in report.findings if finding.code not in _OF_A_RESTORE)
-    return session.told(replace(report, findings=(locked_out(session.environment.spec.name), *others)))
+    return replace(report, findings=(locked_out(session.environment.spec.name), *report.findings))
 
 
 def _look(session: Session) -> Report:
@@ -49,7 +50,7 @@ def _look(session: Session) -> Report:
         report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))
     report = with_silence_causes(session.platform, report)
     clients = session.platform.client_findings(report, wait=False)
-    return session.told(with_missing_keys(session, replace(report, findings=(*report.findings, *clients))))
+    return with_missing_keys(session, replace(report, findings=(*report.findings, *clients)))
 
 
 def _waiting_guards(session: Session) -> Iterator[Finding]:

@@ -31,9 +31,6 @@ from shardwright.model.slots import slot_of
 from shardwright.model.wording import count, key_text
 from shardwright.server.replies import product_of
 
-PROVED = "cut over"
-"""The state of a mark from the moment when clients may write to the target. Its keys are then no longer ours."""
-
 
 def require_other_servers(shards: Sequence[SourceShard], target: Target) -> None:
     """Raise ``source-url-refused`` if the source is the target."""

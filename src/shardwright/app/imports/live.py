@@ -18,7 +18,7 @@ from shardwright.app.executor import execute
 from shardwright.app.imports.client_changes import client_changes
 from shardwright.app.imports.cut_over import CutOver
 from shardwright.app.imports.cut_over_requests import CutOverRequests, request_cut_over, taking_requests
-from shardwright.app.imports.first_copy import PROVED, FirstCopy, require_other_servers
+from shardwright.app.imports.first_copy import FirstCopy, require_other_servers
 from shardwright.app.imports.live_source import lift_command, open_source
 from shardwright.app.imports.meter import Meter
 from shardwright.app.imports.program import MISSING, Programs
@@ -48,7 +48,7 @@ from shardwright.imports.control.other_writers import OtherWriters
 from shardwright.imports.control.relay import Relay, require_replication
 from shardwright.imports.control.source_shards import CHANGED, SourceShard, SourceShards
 from shardwright.imports.control.target import TARGET_CHANGED, Target
-from shardwright.imports.mark import TALLIED, ImportMark
+from shardwright.imports.mark import CUTTING_OVER, PROVED, TALLIED, ImportMark
 from shardwright.model.consent import missing_consent
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.plan import Hazard, Phase, Plan
@@ -189,7 +189,7 @@ class _LiveImport(Job[ImportStep]):
                 keys = self._copy.keys
                 self._copy.compare_all(lambda done: self._meter.count(done, keys))
             case CatchUp():
-                self._cut_over.catch_up(self._mark("cutting over; the source may be fenced"))
+                self._cut_over.catch_up(self._mark(CUTTING_OVER))
             case FenceSource():
                 self._cut_over.fence_and_prove(self._mark(PROVED), progress)
                 self._fenced_replicas = self._cut_over.fenced_replicas

@@ -11,7 +11,7 @@ from itertools import islice
 
 from shardwright.app.executor import execute
 from shardwright.app.imports.client_changes import client_changes
-from shardwright.app.imports.first_copy import PROVED, FirstCopy, require_other_servers
+from shardwright.app.imports.first_copy import FirstCopy, require_other_servers
 from shardwright.app.imports.live_source import open_source
 from shardwright.app.imports.meter import Meter
 from shardwright.app.imports.steps import CompareKeys, FinishImport, ImportStep
@@ -32,7 +32,7 @@ from shardwright.imports.control.source import Source
 from shardwright.imports.control.source_shards import SourceShard, SourceShards, info_of, source_changed
 from shardwright.imports.control.target import Target
 from shardwright.imports.control.totals import require_all_shown, require_equal_totals
-from shardwright.imports.mark import TALLIED, ImportMark
+from shardwright.imports.mark import PROVED, TALLIED, ImportMark
 from shardwright.model.plan import Phase, Plan
 from shardwright.model.progress import PhaseProgress
 from shardwright.model.wire import ReplyError

@@ -19,11 +19,9 @@ from shardwright.server.command_calls import Calls, calls_in
 from shardwright.server.commands import REWRITE_CONFIGURATION, config_set
 from shardwright.server.error_replies import is_unavailable, lacks_right
 from shardwright.server.replies import number, parse_settings
-from shardwright.server.temporary_settings import FENCE, FENCE_LAG
+from shardwright.server.temporary_settings import FENCE, FENCE_LAG, FENCED
 
 REPLICAS, LAG = FENCE.name, FENCE_LAG.name
-FENCED = 1_000_000
-"""Added to `REPLICAS`. Twice, if `LAG` was 0, which turns that setting off and so had to change, too."""
 _READ: Command = ("CONFIG", "GET", "min-replicas-*")
 _TRY: Command = config_set("shardwright-no-such-setting", "")
 """Fails on each server, and changes nothing. The error tells whether the user may set the fence."""

@@ -10,9 +10,15 @@ from shardwright.model.seat import Seat
 from shardwright.model.wording import count
 from shardwright.modes.replication.observed_server import ObservedServer
 from shardwright.server.limits import replicas_to_write
+from shardwright.server.temporary_settings import FENCED
 
 WRITE_SETTINGS = ("min-replicas-to-write", "min-replicas-max-lag")
 """The settings that these checks need."""
+
+FENCE_HINT = (
+    "an import has fenced it, and clients may write to its target by now. The status of that target says how to end the "
+    "import. Lift the fence only if no client has switched: shardwright explain import"
+)
 
 
 def primary_findings(primaries: Mapping[Seat, ObservedServer]) -> Iterator[Finding]:
@@ -29,7 +35,7 @@ def _refused_writes(seat: Seat, primary: ObservedServer) -> Iterator[Finding]:
     needed, linked = replicas_to_write(primary.settings), primary.load.replicas or 0
     if linked < needed:
         text = f"{seat} refuses writes with NOREPLICAS: it has {count(linked, 'replica')}, and needs {needed}"
-        hint = "bring its replicas back, or lower min-replicas-to-write"
+        hint = FENCE_HINT if needed >= FENCED else "bring its replicas back, or lower min-replicas-to-write"
         yield Finding("writes-refused", Severity.ERROR, seat.name, text, hint)
     if primary.load.paused:
         text = f"{seat} is paused, so writes are blocked"

@@ -15,13 +15,14 @@ from shardwright.model.server_modules import ModuleState
 from shardwright.model.wording import count, listed
 from shardwright.modes.replication.held_servers import is_held, is_unsynced, without_hold
 from shardwright.modes.replication.observed_server import ObservedServer
+from shardwright.modes.replication.primary_findings import FENCE_HINT
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.modes.settings.wanted import Wanted
 from shardwright.server.limits import MAXCLIENTS, disk_hint
 from shardwright.server.modules import missing_modules, module_differences
 from shardwright.server.running_settings import ServerFacts
 from shardwright.server.settings_diff import differing_settings, is_live
-from shardwright.server.temporary_settings import STOPPING
+from shardwright.server.temporary_settings import FENCE, FENCED, STOPPING
 
 _RESTART = "run a deploy: it restarts servers if that is safe"
 
@@ -120,16 +121,12 @@ def _leftovers(wanted: Wanted, servers: Mapping[Seat, ObservedServer]) -> Iterat
             hint = f"if that run has ended,  shardwright deploy {ENVIRONMENT}  undoes it. To keep it, set it in cluster.yml"
             yield Finding("setting-temporary", Severity.ERROR, str(seat), message, hint)
     if stopping:
-        yield unfinished_stop(wanted.name, f"a stop has not finished; still running: {listed(stopping)}")
-
-
-def unfinished_stop(name: str, message: str) -> Finding:
-    """The finding for a deployment that is partly stopped."""
-    hint = (
-        f"to serve clients again: shardwright start {ENVIRONMENT}  "
-        f"To finish the stop: shardwright stop {ENVIRONMENT} --allow stops-servers"
-    )
-    return Finding("stop-incomplete", Severity.ERROR, name, message, hint)
+        message = f"a stop has not finished; still running: {listed(stopping)}"
+        hint = (
+            f"to serve clients again: shardwright start {ENVIRONMENT}  "
+            f"To finish the stop: shardwright stop {ENVIRONMENT} --allow stops-servers"
+        )
+        yield Finding("stop-incomplete", Severity.ERROR, wanted.name, message, hint)
 
 
 def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Finding]:
@@ -160,6 +157,9 @@ def _settings(wanted: Wanted, seat: Seat, server: ObservedServer) -> Iterator[Fi
             message = f"{subject} does not report the setting {name}, wanted {value}"
             hint = "if this version does not have it, remove it and deploy: the server would not start with it"
             yield Finding("setting-unknown", Severity.WARNING, subject, message, hint)
+        elif name == FENCE.name and found.isdigit() and int(found) >= FENCED:
+            message = f"{subject} runs with {name} {found}: the cut-over of an import has fenced it"
+            yield Finding("setting-differs", Severity.ERROR, subject, message, FENCE_HINT)
         elif seat in wanted.left_out:
             message = f"{subject} runs with {name} {found}, wanted {value}; its host is left out of this run"
             hint = "run the deploy for all hosts: a setting is only changed together with its configuration file"

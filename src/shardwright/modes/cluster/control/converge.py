@@ -38,6 +38,7 @@ from shardwright.modes.cluster.plan.fingerprint import basis
 from shardwright.modes.cluster.plan.form import only_forms
 from shardwright.modes.cluster.server_features import supports
 from shardwright.modes.cluster.state import ClusterState
+from shardwright.modes.cluster.survivors import held_above_copy
 from shardwright.modes.cluster.topology import Topology
 from shardwright.modes.replication.control.blocked_servers import DROPPING_LIMIT, only_dropping
 from shardwright.modes.replication.control.compare_replicas import (
@@ -237,13 +238,14 @@ def _absent(state: ClusterState, context: RunContext) -> bool:
     return not starts and not state.nodes and {s.reason for s in state.silences.values()} == {"refused"}
 
 
-def await_views(topology: Topology, context: RunContext) -> ClusterState:
+def await_views(topology: Topology, context: RunContext, *, keeps_data: bool = True) -> ClusterState:
     """Read the state of all nodes.
 
     Wait for nodes that start or load data, and for changes that the servers make by themselves.
 
     Such changes are: a failed primary's replica takes over, and the nodes notice that an identity is gone. The wait
-    ends early if a node is silent for a reason that waiting does not solve; planning then reports it.
+    ends early if a node is silent for a reason that waiting does not solve; planning then reports it. Unless the caller
+    `keeps_data`, it does not wait for a replica to take over from a held primary.
     """
     wait = Wait(context.clock, START_LIMIT, 0.1, longest_pause=2.0, progress=context.progress, phase="answers")
     wait.work = work = ServerWork(context.transport, ())
@@ -251,7 +253,7 @@ def await_views(topology: Topology, context: RunContext) -> ClusterState:
         state = read_state(topology, context.transport)
         context.keys.see(observed_copies(state))
         detail = _awaited(state, wait.waited)
-        if not detail:
+        if not detail or (not keeps_data and not state.silences and held_above_copy(state)):
             break
         wait.limit = _answer_limit(state, context)
         work.seats = [*state.silences, *(seat for seat, view in state.views.items() if view.loading)]

@@ -61,7 +61,7 @@ def refusals(spec: ClusterSpec, host: HostSpec, blueprint: Blueprint, state: Hos
     if state.drill:
         return (_drilled(who, state),)
     if state.restoring and not is_restoring(spec.security):
-        return (_half_restored(who, spec.name, state),)
+        return (_half_restored(who, state),)
     found = [
         *_system(who, blueprint, state),
         *engine_program_refusals(who, blueprint, state),
@@ -124,12 +124,11 @@ def _drilled(who: str, state: HostState) -> ShardwrightError:
     )
 
 
-def _half_restored(who: str, cluster: str, state: HostState) -> ShardwrightError:
+def _half_restored(who: str, state: HostState) -> ShardwrightError:
     return PlanError(
         "restore-unfinished",
         f"{who}: {', '.join(state.restoring)} keeps clients out, because a restore has not ended",
-        hint=f"end it: shardwright deploy {ENVIRONMENT} --data from_backup=DIRECTORY  or give up its data: "
-        f"shardwright remove {ENVIRONMENT} --data delete_data={cluster}",
+        hint=f"run the same rebuild again, which continues: shardwright deploy {ENVIRONMENT} --data from_backup=DIRECTORY",
     )
 
 

@@ -54,7 +54,7 @@ def is_new(view: NodeView) -> bool:
 
 def await_all(topology: Topology, context: RunContext) -> ClusterState:
     """Like `await_views`, but raises ``nodes-silent`` unless all nodes answer."""
-    state = await_views(topology, context)
+    state = await_views(topology, context, keeps_data=False)  # all data is still in the backup
     if not state.nodes.keys() >= set(topology.nodes):
         refuse_unsafe_state(topology, state)
     return state

@@ -55,8 +55,5 @@ def refuse_half_restored(api: Api, spec: ClusterSpec) -> None:
         PlanError: ``restore-unfinished``.
     """
     if not is_restoring(spec.security) and is_closed(api, spec.name):
-        hint = (
-            f"end it: shardwright restore {ENVIRONMENT} --from DIRECTORY  or give up its data: "
-            f"shardwright remove {ENVIRONMENT} --data delete_data={spec.name}"
-        )
+        hint = f"run the same rebuild again, which continues: shardwright restore {ENVIRONMENT} --from DIRECTORY"
         raise PlanError("restore-unfinished", f"{spec.name} keeps clients out: a restore has not ended", hint=hint)
