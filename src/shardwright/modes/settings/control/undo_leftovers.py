@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Protocol
+
 from shardwright.model.plan import Configure, Phase
 from shardwright.model.seat import Seat
 from shardwright.model.servers import Servers
 from shardwright.model.wire import Command, Silence
+from shardwright.modes.phase_frame import PhaseFrame
 from shardwright.modes.replication.held_servers import COPY_DELAY
-from shardwright.modes.run_context import RunContext
 from shardwright.modes.settings.leftovers import leftovers
 from shardwright.ports import Transport
 from shardwright.server.replies import number, parse_fields, parse_settings, text_of
@@ -15,6 +17,18 @@ from shardwright.server.temporary_settings import WRITES_WAIT, configure_command
 
 TIMEOUT = 5.0
 """Time limit in seconds for one answer."""
+
+
+class RepairContext(Protocol):
+    """What the repair needs from a run."""
+
+    @property
+    def transport(self) -> Transport:
+        """Reaches the servers."""
+
+    @property
+    def frame(self) -> PhaseFrame:
+        """Checks the lock, and records the steps."""
 
 
 def undo_steps(servers: Servers, transport: Transport, *, sharded: bool) -> list[Configure]:
@@ -36,7 +50,7 @@ def undo_steps(servers: Servers, transport: Transport, *, sharded: bool) -> list
     return steps
 
 
-def undo_leftovers(servers: Servers, context: RunContext, *, sharded: bool) -> None:
+def undo_leftovers(servers: Servers, context: RepairContext, *, sharded: bool) -> None:
     """Take the `undo_steps`, as a repair. The proof reports a server that has refused one."""
     steps = undo_steps(servers, context.transport, sharded=sharded)
     requests: dict[Seat, list[Command]] = {}
