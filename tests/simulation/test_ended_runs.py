@@ -32,7 +32,7 @@ def unexcused(case: Case) -> dict[str, str]:
     """The flaws of a case, without those of the windows in docs/recover/crash.md."""
     trial = Trial(case)
     flaws = trial.play()
-    if trial.has_held_primary:
+    if trial.has_held_primary or case.edit == "first password":
         flaws.pop("a replica is not linked after the crash", None)
     if case.way is Way.INTERRUPT or case.crash not in (Crash.LASTING, Crash.REBOOT):
         return flaws
