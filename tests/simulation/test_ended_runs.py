@@ -32,7 +32,7 @@ def unexcused(case: Case) -> dict[str, str]:
     """The flaws of a case, without those of the windows in docs/recover/crash.md."""
     trial = Trial(case)
     flaws = trial.play()
-    if trial.has_held_primary or case.edit == "first password":
+    if trial.has_held_primary:
         flaws.pop("a replica is not linked after the crash", None)
     if case.way is Way.INTERRUPT or case.crash not in (Crash.LASTING, Crash.REBOOT):
         return flaws
@@ -84,6 +84,10 @@ def test_a_killed_move_leaves_fewer_slots_open_if_they_hold_more_keys(monkeypatc
     assert len(trial.open_slots) == slots
 
 
+def test_a_reverted_change_of_password_is_proved() -> None:
+    assert unexcused(Case("second password", 4, Way.KILL, Crash.NONE, reverted=True)) == {}
+
+
 # The judge can fail: each of these takes one safeguard out of the product.
 
 
@@ -126,3 +130,18 @@ def test_it_notices_a_setting_that_a_proved_run_leaves(monkeypatch) -> None:
     monkeypatch.setattr("shardwright.modes.settings.control.read_restart_needs.dropped_settings", lambda *_: {})
     flaws = unexcused(Case("live setting", 0, Way.KILL, Crash.NONE, reverted=True))
     assert "repl-timeout 90" in flaws["something remains"]
+
+
+def test_it_notices_a_password_that_is_used_before_the_files_accept_it(monkeypatch) -> None:
+    edit = "leaked password"
+    case = Case(edit, last_effect(edit, "accept logins") + 6, Way.KILL, Crash.BRIEF)
+    assert unexcused(case) == {}
+    monkeypatch.setattr("tests.kit.fake_runs.site.with_users", lambda text, _lines: text)
+    assert "a replica is not linked after the crash" in unexcused(case)
+
+
+def test_it_notices_a_first_password_that_an_open_primary_refuses(monkeypatch) -> None:
+    case = Case("first password", 9, Way.KILL, Crash.LASTING)
+    assert unexcused(case) == {}
+    monkeypatch.setattr(FileChange, "text", lambda change, _taken: change.wanted)
+    assert "a replica is not linked after the crash" in unexcused(case)

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from shardwright.server.users import UserLines
+
 if TYPE_CHECKING:
     from shardwright.app.environment import Environment
     from shardwright.app.job import Job
@@ -71,6 +73,9 @@ class Site(Protocol):
 
     def start_installed(self, seats: Collection[Seat]) -> None:
         """After a failed `inspect`: start these servers, and all Sentinels and sidecars, as a boot would."""
+
+    def accept_logins(self, lines: UserLines) -> None:
+        """Put these users into the existing files that `prepare` will rewrite. Those of a rebuild stay closed."""
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """Install the engine, write the configuration, and start the servers. Call `inspect` first.

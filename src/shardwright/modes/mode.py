@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 from shardwright.model.plan import Phase
+from shardwright.server.users import UserLines, Users
 
 if TYPE_CHECKING:
     from shardwright.model.drill import DrillKind, DrillTarget
@@ -194,6 +195,9 @@ class Mode(Protocol):
         Raises:
             PlanError: ``hazard-not-allowed``.
         """
+
+    def member_lines(self, running: Collection[Users]) -> UserLines:
+        """See `users.member_lines`."""
 
     def admit_sentinels(self, context: RunContext) -> None:
         """Do on running Sentinels what `Rotation.admit` has done on the servers, before files are written."""

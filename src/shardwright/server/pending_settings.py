@@ -25,6 +25,8 @@ BUS_ENCRYPTION = "tls-cluster"
 """A server that starts with another value than its peers have is cut off from them, and may go on as a primary."""
 _ADDED = "# pending:"
 """Lists pending settings that have no old line. If the edit is undone, the server that tried them must lose them."""
+_NAMED_LOGIN = "masteruser default"
+"""A primary that has no password yet refuses a password alone, but takes any beside a user name."""
 _SWITCHES = ("appendonly", "loadmodule", "port", "tls-port", "tls-auth-clients")
 """Changes of these need a check, too, but the files must have them before the servers."""
 
@@ -83,7 +85,15 @@ class FileChange:
                 continue
             if self._must_wait(name, old_lines, new_lines):
                 pending[name] = old_lines
+        if taken is not None and self._gets_first_password:
+            pending["masteruser"] = [_NAMED_LOGIN]
         return pending
+
+    @property
+    def _gets_first_password(self) -> bool:
+        if "\nmasterauth " not in self.wanted or "\nmasteruser " in self.wanted:
+            return False
+        return "\nmasterauth" not in self.before or _NAMED_LOGIN in self.before.splitlines()
 
     def _must_wait(self, name: str, old: Sequence[str], new: Sequence[str]) -> bool:
         if owner(name) is not None and name not in ("save", "appendfsync"):

@@ -8,10 +8,11 @@ work until they end by themselves.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from shardwright.engines import quote
-from shardwright.engines.acl_roles import grants, names_databases, split_rules
+from shardwright.engines.acl_roles import Role, grants, names_databases, split_rules
 from shardwright.model.auth_state import DEFAULT, MEMBER_PREFIX
 from shardwright.model.secret import Secret
 from shardwright.model.wire import Command
@@ -22,6 +23,8 @@ from shardwright.spec.model import Security, UserSpec
 _ANEW = ("resetkeys", "resetchannels", "-@all", "clearselectors")
 Users = Mapping[str, User]
 """The users of one server, by name."""
+UserLines = Mapping[str, Sequence[str]]
+"""`user` lines for the configuration of each process, by its name."""
 
 
 def to_set(found: Users, security: Security) -> frozenset[str]:
@@ -99,6 +102,27 @@ def lines(security: Security) -> Iterator[str]:
     if is_limited(security) or security.default.all_previous:
         yield _line(security.default, is_open=security.open)
     yield from map(_line, (*security.others, *security.member_users))
+
+
+def member_lines(security: Security, running: Collection[Users]) -> list[str]:
+    """Return the lines of the users that members log in as, with each password that all `running` servers accept."""
+    roles = (Role.REPLICATION, Role.SENTINEL) if security.has_sentinels else (Role.REPLICATION,)
+    by_name = {}
+    for user in map(security.member_user, roles):
+        listed = [users[user.name] for users in running if user.name in users]
+        # An open user takes any password, and would be closed by its first one.
+        if not listed or any(one.open for one in listed):
+            continue
+        hashes = sorted(frozenset.intersection(*(one.hashes for one in listed)))
+        by_name[user.name] = _line(replace(user, hashes=tuple(map(Secret, hashes)), retired=None, also_retired=()))
+    return [*by_name.values()]
+
+
+def with_users(text: str, user_lines: Sequence[str]) -> str:
+    """Return a configuration with these lines in place of those of the same users."""
+    replaced = [line.split()[:2] for line in user_lines]
+    kept = [line for line in text.splitlines() if line.split()[:2] not in replaced]
+    return "\n".join((*kept, *user_lines)) + "\n"
 
 
 def _named(security: Security, names: Collection[str]) -> Iterator[UserSpec]:

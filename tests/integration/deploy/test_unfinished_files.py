@@ -34,8 +34,10 @@ def edited(tmp_path):
         deployment.end()
 
 
-def client(port, password="A"):
-    return redis.Redis("127.0.0.1", port, password=PASSWORDS[password], decode_responses=True, socket_timeout=60)
+def client(port, password="A", user=None):
+    return redis.Redis(
+        "127.0.0.1", port, username=user, password=PASSWORDS[password], decode_responses=True, socket_timeout=60
+    )
 
 
 def answers(port):
@@ -194,6 +196,40 @@ def test_all_accept_a_new_password_before_the_files_have_it_and_use_it_only_then
             assert PASSWORDS["B"] not in str(sentinel.execute_command("SENTINEL", "CONFIG", "GET", "sentinel-pass"))
     edited.deploy(rotated)
     assert {server.config_get("masterauth")["masterauth"] for server in edited.servers()} == {PASSWORDS["B"]}
+
+
+def restart_replica_and_await_link(edited, password):
+    def link(port):
+        with client(port, password, "default") as server:
+            return server.info("replication").get("master_link_status")
+
+    port = next(port for _, port in edited.addresses() if link(port))
+    service(edited, "restart", port)
+    wait_for(lambda: link(port) == "up", "the replica has its link again", 120)
+    return port
+
+
+@pytest.mark.long
+def test_the_old_files_accept_a_password_that_replaces_a_leaked_one(edited):
+    edited.begin(WITH_SENTINELS)
+    rotated = document(WITH_SENTINELS, {"security.password": env("B"), "security.retired": env("A")})
+    deploy_until(edited, rotated, Deploy, "prepare")
+    port = restart_replica_and_await_link(edited, "B")
+    service(edited, "restart", port + 20_000)
+    with client(port + 20_000, "B") as sentinel:
+        assert sentinel.ping()
+    edited.deploy(rotated)
+    assert [file for file in files(edited) if "\nuser " in file.read_text()] == []
+    assert not answers(port)
+
+
+@pytest.mark.long
+def test_a_replica_with_its_first_password_follows_an_open_primary(edited):
+    edited.begin(document(WITH_SENTINELS, {"security": {"open": True}}))
+    deploy_until(edited, WITH_SENTINELS, Deploy, "converge")
+    restart_replica_and_await_link(edited, "A")
+    edited.deploy(WITH_SENTINELS)
+    assert files_with(edited, "masteruser default") == 0
 
 
 @pytest.mark.long

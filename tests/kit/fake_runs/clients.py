@@ -29,8 +29,8 @@ class Clients:
         resting: whether rounds are left out.
     """
 
-    def __init__(self, cluster: FakeCluster, slots: Iterable[int], password: str) -> None:
-        self._cluster, self._password = cluster, password.encode()
+    def __init__(self, cluster: FakeCluster, slots: Iterable[int], passwords: Iterable[str]) -> None:
+        self._cluster, self._passwords = cluster, [password.encode() for password in passwords]
         self._keys = [b"{%d}%s" % (_tags()[slot], kind) for slot in slots for kind in (b"once", b"hasty", b"patient")]
         self._owners: dict[bytes, FakeServer] = {}
         self._waiting: dict[bytes, bytes] = {}
@@ -80,8 +80,8 @@ class Clients:
                 reply = ReplyError("no server answers")
                 break
             session = Session()
-            if server.passwords:
-                execute(server, session, [b"AUTH", self._password])
+            for password in self._passwords if server.passwords else ():
+                execute(server, session, [b"AUTH", password])
             session.asking = asking
             reply = execute(server, session, list(words))
             if not isinstance(reply, ReplyError):

@@ -44,10 +44,9 @@ class Edit:
         request: the verb and its options.
         bare: whether nothing is deployed yet.
         incident: what has happened since the last deploy.
-        password: that of the clients.
+        passwords: those that the clients try.
         finishes: whether the run can succeed.
         reverts: whether the old file can be deployed afterwards.
-        way_back: what it needs for that. A run removes only the passwords that its file names.
     """
 
     before: Fields = field(default_factory=dict)
@@ -55,10 +54,9 @@ class Edit:
     request: Request = field(default=Request(Command.DEPLOY))
     bare: bool = False
     incident: Callable[[FakeHosts], object] = id
-    password: str = OLD
+    passwords: tuple[str, ...] = (OLD,)
     finishes: bool = True
     reverts: bool = True
-    way_back: Fields = field(default_factory=dict)
 
 
 def hosts(count: int, ports: int = 2, leaving: int = 0) -> list[Fields]:
@@ -117,7 +115,6 @@ def _fail_over(fake: FakeHosts) -> None:
 VERBS = {Command.DEPLOY: deploy, Command.APPLY: apply, Command.RESTART: restart, Command.REBOOT: _reboot}
 _BOTH = {"security": {"password": {"env": "NEW"}, "previous": {"env": "OLD"}}}
 _RETIRED = {"security": {"password": {"env": "NEW"}, "retired": {"env": "OLD"}}}
-_WITHDRAWN = {"security": {"password": {"env": "OLD"}, "retired": {"env": "NEW"}}}
 _ONLY_NEW = {"security": {"password": {"env": "NEW"}}}
 EDITS = {
     "first deploy, Valkey": Edit(bare=True, reverts=False),
@@ -125,9 +122,10 @@ EDITS = {
     "live setting": Edit(change={"settings": {"repl-timeout": 90}}),
     "rejected setting": Edit(change={"settings": {"locale-collate": "missing"}}, finishes=False),
     "setting for the start": Edit({"engine": REDIS_7}, {"settings": {"tcp-backlog": 1024}}),
-    "second password": Edit(change=_BOTH, way_back=_WITHDRAWN),
-    "old password retired": Edit(_BOTH, _RETIRED, password=NEW),
-    "first password": Edit({"security": {"open": True}}, _ONLY_NEW, password=NEW, reverts=False),
+    "second password": Edit(change=_BOTH),
+    "leaked password": Edit(change=_RETIRED, passwords=(OLD, NEW), reverts=False),
+    "old password retired": Edit(_BOTH, _RETIRED, passwords=(NEW,)),
+    "first password": Edit({"security": {"open": True}}, _ONLY_NEW, passwords=(NEW,), reverts=False),
     "newer version": Edit({"engine": VALKEY_8}, {"engine": VALKEY_9}, reverts=False),
     "other engine": Edit({"engine": REDIS_7}, {"engine": VALKEY_8}, reverts=False),
     "more replicas": Edit({"hosts": hosts(3, 3)}, {"replicas": 2}),

@@ -13,11 +13,12 @@ from functools import cache
 from random import Random
 
 from redis.crc import key_slot
+from tests.kit.fake_cluster.admin import digest
 from tests.kit.fake_cluster.replication import ENDLESS
 from tests.kit.fake_cluster.server import FakeServer
 from tests.kit.fake_cluster.transport import Killed
 from tests.kit.fake_runs.clients import Clients
-from tests.kit.fake_runs.edits import EDITS, NODE_TIMEOUT, SLOTS, VERBS, Fields, environment_of
+from tests.kit.fake_runs.edits import EDITS, NEW, NODE_TIMEOUT, SLOTS, VERBS, Fields, environment_of
 from tests.kit.fake_runs.effects import Effect, Effects, Way
 from tests.kit.fake_runs.hosts import FakeHosts, passwords_in, settings_in
 from tests.kit.fake_runs.site import RESTART_SECONDS, FakeSession
@@ -92,7 +93,7 @@ class Trial:
         self.case, self.edit = case, EDITS[case.edit]
         self.hosts = FakeHosts(environment_of(self.edit.before), seed=0)
         self.cluster, self.clock = self.hosts.cluster, self.hosts.cluster.clock
-        self.clients = Clients(self.cluster, SLOTS, self.edit.password)
+        self.clients = Clients(self.cluster, SLOTS, self.edit.passwords)
         self.effects = Effects(case.last, case.way, self.clients.work)
         self.flaws: dict[str, str] = {}
         self.open_slots: set[int] = set()
@@ -190,7 +191,7 @@ class Trial:
 
     def _run_again(self) -> None:
         if self.case.reverted:
-            fields, request = {**self.edit.before, **self.edit.way_back}, DEPLOY
+            fields, request = self.edit.before, DEPLOY
         else:
             fields, request = {**self.edit.before, **self.edit.change}, self.edit.request
         failure = self._run(fields, request, Effects())
@@ -234,7 +235,9 @@ class Trial:
                 yield f"an open slot or a pause on {server.seat}"
             if sum(not peer.handshake for peer in server.peers.values()) != len(members) - 1:
                 yield f"a former member in the view of {server.seat}"
-            if set(server.passwords) != passwords_in(text):
+            # A run removes only the passwords that its file names.
+            unnamed = {digest(NEW)} - passwords_in(text) if self.case.reverted else set()
+            if set(server.passwords) - unnamed != passwords_in(text):
                 yield f"other passwords on {server.seat}"
             for name, value in settings_in(text, server.product).items():
                 if name not in ("user", "requirepass") and server.settings.get(name) != value:

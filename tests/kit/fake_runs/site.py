@@ -17,6 +17,7 @@ from shardwright.app.session import Session
 from shardwright.engines import Version, engine_of
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.model.disk import Disk
+from shardwright.model.process import SERVER
 from shardwright.model.reboot import BootState, Note
 from shardwright.model.run import Command
 from shardwright.model.seat import Seat
@@ -25,6 +26,7 @@ from shardwright.modes.run_context import RunContext
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.server.pending_settings import FileChange, added_settings
 from shardwright.server.start_lines import start_lines
+from shardwright.server.users import UserLines, with_users
 
 RESTART_SECONDS, BOOT_SECONDS = 0.5, 5.0
 
@@ -70,6 +72,12 @@ class FakeSite:
             else:
                 disks[server.seat] = Disk(unknown="its host does not answer")
         return disks
+
+    def accept_logins(self, lines: UserLines) -> None:
+        for host in self.hosts.boots:
+            files = {seat: text for seat, text in self.hosts.files.items() if seat.host == host}
+            texts = {seat: with_users(text, lines[SERVER]) for seat, text in files.items()}
+            self.effects.batch(host, "accept logins", partial(self._write, texts))
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         for host in self.hosts.boots:

@@ -93,3 +93,21 @@ def test_a_removed_user_may_be_gone_from_the_servers_that_restarted() -> None:
     kept, gone = (read_accounts(replies(CLOSED, *more, auth="secret")) for more in (["user a off ~* +get"], []))
     told = {seat: kept if n else gone for n, seat in enumerate(state.nodes)}
     assert [f.code for f in users(topology(VERSION), state, told, Security(), unlike=())] == ["user-kept"]  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("lines", "severity"),
+    [
+        ([f"user default on #{HASH} #{'0' * 64} ~* &* +@all"], "warning"),
+        ([CLOSED, f"user a on #{HASH} ~* +get"], "warning"),
+        ([f"user default on #{'0' * 64} ~* &* +@all"], "error"),
+        ([f"{CLOSED} -get"], "error"),
+    ],
+    ids=["further password", "further user", "other password", "other rights"],
+)
+def test_only_what_cluster_yml_names_must_be_the_same_everywhere(lines: list[str], severity: str) -> None:
+    state = merge_views(observation(VERSION, "formed"))
+    told = dict.fromkeys(state.nodes, read_accounts(replies(CLOSED, auth="secret")))
+    told[min(told)] = read_accounts(replies(*lines, auth="secret"))
+    found = users(topology(VERSION), state, told, Security(Secret("secret")), unlike=())
+    assert [f.severity.value for f in found if f.code == "users-differ"] == [severity]

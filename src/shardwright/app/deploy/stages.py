@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 
 from shardwright.app.data_safety import recovery
 from shardwright.app.data_safety.saved_data import save_moved_data
@@ -31,7 +31,9 @@ from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
 from shardwright.modes.replication.recovery import Recovery
 from shardwright.modes.run_context import RunContext
+from shardwright.modes.security.control.password_rotation import Rotation
 from shardwright.modes.settings.control.module_data import drop_module_commands
+from shardwright.server.logins import listed_users
 from shardwright.server.pending_settings import BUS_ENCRYPTION
 from shardwright.spec.model import Mode
 
@@ -276,10 +278,18 @@ class Deploy:
             return
         with self.session.context() as context:
             assert context.rotation is not None
+            context.rotation.before_use = cache(partial(self._accept_logins, context.rotation))
             with context.recording_rotation():
                 context.rotation.admit(self.rewritten, self.session.progress, before_files=True)
             self.session.mode.admit_sentinels(context)
             drop_module_commands(self.losing_modules, context)
+
+    def _accept_logins(self, rotation: Rotation) -> None:
+        """The old files refuse the new login, and the new files the old one. In between, files must accept both."""
+        running = [listed_users(replies) for replies in rotation.survey(self.rewritten).replies.values()]
+        lines = self.session.mode.member_lines(running)
+        if any(lines.values()):
+            self.session.site.accept_logins(lines)
 
     def prepare(self) -> None:
         """Install the engine, write the configuration, and start the servers. The newest copy of each shard leads."""
@@ -343,7 +353,9 @@ class Deploy:
         save_links = partial(self._save_settings, (BUS_ENCRYPTION,))
         context = replace(context, after_phase=self._save_taken_settings, after_encryption=save_links)
         result = self.session.mode.deploy(context, extra_findings=findings, saved_plan=self.saved_plan)
-        self._save_settings(None)
+        # Until a first password is on all servers, the files need the login that open ones take, too.
+        if not any(finding.code == "password-open" for finding in result.report.findings):
+            self._save_settings(None)
         save_moved_data(self.session, context, result)
         prove(self.session, result, restored=self.restores, surveyed=bool(self.recoveries))
 

@@ -36,8 +36,8 @@ from shardwright.modes.mode import RunResult
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.blueprint.paths import HostPaths
 from shardwright.platforms.hosts.changes.actions import InstallPackages
-from shardwright.platforms.hosts.changes.pending_files import switches_servers
-from shardwright.platforms.hosts.changes.plan import Change, Stage, awaits_program, with_coming_program
+from shardwright.platforms.hosts.changes.pending_files import switches_servers, user_changes
+from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, awaits_program, with_coming_program
 from shardwright.platforms.hosts.changes.removal import (
     unused_certificates,
 )
@@ -66,6 +66,7 @@ from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.ports import Fault
 from shardwright.server.restore_access import is_restoring
+from shardwright.server.users import UserLines
 from shardwright.spec.model import HostSpec
 
 if TYPE_CHECKING:
@@ -383,6 +384,10 @@ class HostSite(RunHosts):
 
     def _reached(self) -> RunHosts:
         return RunHosts(self.session, self.access, [host for host in self.included if host.seen is not None])
+
+    def accept_logins(self, lines: UserLines) -> None:
+        """See `Site.accept_logins`."""
+        self._reached().change(Interim.LOGINS.value, lambda host: user_changes(*host.blueprint_and_state, lines))
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""

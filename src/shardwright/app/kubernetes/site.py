@@ -39,6 +39,7 @@ from shardwright.platforms.kubernetes.control.pods.watch_pods import read_pods
 from shardwright.platforms.kubernetes.control.records.password_record import with_deployed_logins, with_rotations
 from shardwright.platforms.kubernetes.control.records.secrets import secret_fields
 from shardwright.platforms.kubernetes.control.records.stored_ca import ca_secret, read_ca
+from shardwright.platforms.kubernetes.control.rollout.accept_logins import secret_with_users
 from shardwright.platforms.kubernetes.control.storage.restores import (
     claims_of_pods,
     is_closed,
@@ -53,6 +54,7 @@ from shardwright.platforms.kubernetes.pod_names import declared_seats, set_name
 from shardwright.platforms.kubernetes.pods import PodState
 from shardwright.platforms.kubernetes.standalone import pods_without_sentinel
 from shardwright.ports import Supervisor
+from shardwright.server.users import UserLines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
@@ -263,6 +265,11 @@ class PodSite:
 
     def start_installed(self, seats: Collection[Seat]) -> None:
         """Does nothing: Kubernetes starts the containers again and again."""
+
+    def accept_logins(self, lines: UserLines) -> None:
+        """See `Site.accept_logins`."""
+        assert self._rollout is not None
+        self.platform.apply(secret_with_users(self.platform.api, self._rollout.changes, lines))
 
     def prepare(self, before_start: Callable[[], object] = tuple) -> None:
         """See `Site.prepare`."""

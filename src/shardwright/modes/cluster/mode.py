@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from shardwright.model.plan import Hazard, Phase
-from shardwright.model.process import Process
+from shardwright.model.process import SERVER, Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
@@ -23,6 +23,7 @@ from shardwright.modes.cluster.processes import processes
 from shardwright.modes.cluster.topology import Topology
 from shardwright.ports import Transport
 from shardwright.server.host_drift import HostDrift
+from shardwright.server.users import UserLines, Users, member_lines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
@@ -117,6 +118,10 @@ class ClusterMode:
         from shardwright.modes.cluster.control.check_new_settings import refuse_harmful_settings
 
         return refuse_harmful_settings(self._reached(context), running, context)
+
+    def member_lines(self, running: Collection[Users]) -> UserLines:
+        """See `Mode.member_lines`."""
+        return {SERVER: member_lines(self.spec.security, running)}
 
     def admit_sentinels(self, context: RunContext) -> None:
         """Does nothing: a cluster has none."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from ipaddress import ip_address
 
 from shardwright.engines.acl_roles import grants
@@ -17,8 +18,8 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.modes.security.wide_rights import function_writers
-from shardwright.server.accounts import Accounts, User
-from shardwright.spec.model import Security
+from shardwright.server.accounts import Accounts, User, hashes_of, retired_hashes
+from shardwright.spec.model import Security, UserSpec
 
 Told = Mapping[Seat, Accounts]
 
@@ -35,7 +36,7 @@ def user_findings(
         unlike: servers that would log in to a new primary with a wrong password.
     """
     yield from _refused(shards, told, unlike)
-    yield from _differing(told)
+    yield from _differing(told, security)
     named = {DEFAULT, *(user.name for user in (*security.users, *security.member_users))}
     yield from administrators(told, named)
     yield from _further(told, named)
@@ -76,18 +77,29 @@ def _refused(shards: Iterable[Sequence[Seat]], told: Told, unlike: Collection[Se
         yield Finding("replication-login", Severity.ERROR, seat.name, message, hint)
 
 
-def _differing(told: Told) -> Iterator[Finding]:
+def _differing(told: Told, security: Security) -> Iterator[Finding]:
+    """It is an error only for users and passwords of `cluster.yml`. A reverted edit leaves others on some servers."""
+    named = {user.name: user for user in (security.default, *security.others, *security.member_users)}
     for name in sorted({name for accounts in told.values() for name in accounts.users}):
-        found = {seat: _compared(accounts.users.get(name)) for seat, accounts in told.items()}
+        users = {seat: accounts.users.get(name) for seat, accounts in told.items()}
+        found = {seat: _compared(user) for seat, user in users.items()}
         usual, _ = Counter(found.values()).most_common(1)[0]
         others = sorted(seat.name for seat, user in found.items() if user != usual)
-        if others:
-            message = f"the user {name} is not the same on {', '.join(others)} as on the other nodes"
-            hint = (
-                "compare ACL LIST; set the same user on every node, since servers do not copy users to each other. If "
-                "you have undone a change of password, give the new password as retired, and deploy"
-            )
-            yield Finding("users-differ", Severity.ERROR, ", ".join(others), message, hint)
+        if not others:
+            continue
+        is_error = name in named and _differ_in_named_parts(users.values(), named[name])
+        message = f"the user {name} is not the same on {', '.join(others)} as on the other nodes"
+        hint = (
+            "compare ACL LIST; set the same user on every node, since servers do not copy users to each other. If "
+            "you have undone a change of password, give the new password as retired, and deploy"
+        )
+        severity = Severity.ERROR if is_error else Severity.WARNING
+        yield Finding("users-differ", severity, ", ".join(others), message, hint)
+
+
+def _differ_in_named_parts(users: Iterable[User | None], wanted: UserSpec) -> bool:
+    named = retired_hashes(wanted).union(hashes_of(wanted))
+    return len({_compared(replace(user, hashes=user.hashes & named) if user else None) for user in users}) > 1
 
 
 def _compared(user: User | None) -> object:

@@ -13,7 +13,7 @@ from shardwright.errors import PlanError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.placement import PlacedServer, Placement
 from shardwright.model.plan import Hazard, Phase
-from shardwright.model.process import Process
+from shardwright.model.process import SERVER, Process
 from shardwright.model.report import Finding, Report
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
@@ -23,10 +23,12 @@ from shardwright.modes.replication.zones import primary_zone
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.domain_losses import domain_losses
 from shardwright.modes.sentinel.processes import processes
-from shardwright.modes.sentinel.topology import Topology, place
+from shardwright.modes.sentinel.sentinel_users import sentinel_security
+from shardwright.modes.sentinel.topology import SENTINEL, Topology, place
 from shardwright.modes.sentinel.vanished_servers import vanished_servers
 from shardwright.ports import Transport
 from shardwright.server.host_drift import HostDrift
+from shardwright.server.users import UserLines, Users, member_lines
 from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
@@ -120,6 +122,11 @@ class SentinelMode:
         from shardwright.modes.sentinel.control.run import refuse_harmful_settings
 
         return refuse_harmful_settings(self._reached(context), context)
+
+    def member_lines(self, running: Collection[Users]) -> UserLines:
+        """See `Mode.member_lines`."""
+        security = self.spec.security
+        return {SERVER: member_lines(security, running), SENTINEL: member_lines(sentinel_security(security), running)}
 
     def admit_sentinels(self, context: RunContext) -> None:
         """See `Mode.admit_sentinels`."""

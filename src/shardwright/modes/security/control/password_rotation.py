@@ -100,6 +100,7 @@ class Rotation:
         begun: whether the same run changed passwords before.
         require_lock: fails if the run has lost its lock.
         record: the phases that this object has carried out.
+        before_use: is called before servers or Sentinels change their login. It makes their files accept the new one.
     """
 
     security: Security
@@ -110,6 +111,7 @@ class Rotation:
     begun: bool = False
     require_lock: RequireLock = no_lock
     record: PhaseRecord = field(default_factory=PhaseRecord)
+    before_use: Callable[[], object] = tuple
 
     @property
     def stale_files(self) -> bool:
@@ -198,7 +200,8 @@ class Rotation:
         for phase in set_phases(found.standings):
             found = self._carry_out(partial(_again, phase), found, progress)
         found = self._carry_out(lambda s: admit_phase(s, valid(self.security)), found, progress)
-        if not (before_files and can_use_later(found.standings)):
+        if self._use(found.standings) and not (before_files and can_use_later(found.standings)):
+            self.before_use()
             found = self._carry_out(self._use, found, progress)
         return found.open
 

@@ -149,6 +149,8 @@ def admit(topology: Topology, context: RunContext, rotation: Rotation, *, before
     """
     found = survey(topology, rotation)
     while phase := next(admitting_phases(found.standings, rotation, before_files=before_files), None):
+        if any(isinstance(step, TellPassword) for step in phase.steps):
+            rotation.before_use()
         _carry_out(phase, found, topology, context, rotation)
         found = survey(topology, rotation)
 

@@ -113,6 +113,13 @@ class RenameMark:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplaceUsers:
+    """In an existing configuration, put the lines of `file` in place of those of the same users."""
+
+    file: File
+
+
+@dataclass(frozen=True, slots=True)
 class Relabel:
     """Give files and directories the SELinux labels that the host's policy names for their paths."""
 
@@ -170,6 +177,7 @@ Action = (
     | MarkInstances
     | AcceptMove
     | RenameMark
+    | ReplaceUsers
     | Relabel
     | ReloadManager
     | Remove

@@ -18,7 +18,7 @@ from shardwright.platforms.hosts.changes.actions import (
     StartInstances,
     TakeOver,
 )
-from shardwright.platforms.hosts.changes.plan import Change, Stage, engine_fits
+from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, engine_fits
 from shardwright.platforms.hosts.changes.removal import Removal
 from shardwright.platforms.hosts.changes.service_commands import start_seconds
 from shardwright.platforms.hosts.script_errors import subject
@@ -43,7 +43,9 @@ RULE_SECONDS = 5
 SLOWEST_DISK = 5e6
 """Bytes per second."""
 SHOWN = 3
-FORESEEN = frozenset({Stage.OWNERSHIP, Stage.FIREWALL, Stage.FILES, Stage.KERNEL, Stage.SERVICES, Stage.IDENTITIES})
+FORESEEN = frozenset(
+    {Stage.OWNERSHIP, Stage.FIREWALL, Stage.FILES, Stage.KERNEL, Stage.SERVICES, Stage.IDENTITIES, *Interim}
+)
 """Stages after which the host is not inspected again, because no later stage depends on their result."""
 
 

@@ -36,6 +36,7 @@ from shardwright.platforms.hosts.changes.actions import (
     Remove,
     RemovePolicy,
     RenameMark,
+    ReplaceUsers,
     RestartInstances,
     Seed,
     StartInstances,
@@ -208,6 +209,8 @@ class _Writer:
         match change.action:
             case File() as file:
                 return self._file(number, file)
+            case ReplaceUsers(file):
+                return self._file(number, file, "put_users")
             case Directory(path, owner, group, mode):
                 return self._call("step", number, "folder", path, owner, group, mode)
             case CreateUser(name):
@@ -270,9 +273,9 @@ class _Writer:
     def _guard(self, how: str, number: int, *words: str) -> str:
         return self._call(how, number, "guarded", self.blueprint.guard, *words)
 
-    def _file(self, number: int, file: File) -> str:
+    def _file(self, number: int, file: File, function: str = "put") -> str:
         content = base64.encodebytes(file.content.encode()).decode()
-        call = self._call("step", number, "put", file.path, file.owner, file.group, file.mode)
+        call = self._call("step", number, function, file.path, file.owner, file.group, file.mode)
         ours = any(file.path == i.config for i in self.blueprint.instances)
         kept = f"remember {shlex.quote(file.path)}\n" if ours else ""
         return f"{kept}{call} <<'{_END}'\n{content}{_END}"

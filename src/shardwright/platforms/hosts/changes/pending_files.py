@@ -10,14 +10,16 @@ from dataclasses import replace
 
 from shardwright.engines import VersionRange, engine_of
 from shardwright.platforms.hosts.blueprint.model import Blueprint, File
-from shardwright.platforms.hosts.changes.actions import RenameMark
-from shardwright.platforms.hosts.changes.plan import Change, file_changes
+from shardwright.platforms.hosts.changes.actions import RenameMark, ReplaceUsers
+from shardwright.platforms.hosts.changes.plan import Change, Interim, Stage, file_changes
+from shardwright.platforms.hosts.changes.plan import changes as all_changes
 from shardwright.platforms.hosts.state.model import HostState
 from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.takeover.old_servers import awaiting_takeover
 from shardwright.server.config_lines import values_of
 from shardwright.server.pending_settings import BUS_ENCRYPTION, FileChange, has_switch
 from shardwright.server.restore_access import PREFIX
+from shardwright.server.users import UserLines
 
 
 def without_pending(
@@ -38,6 +40,20 @@ def of_server_files(changes: Iterable[Change], blueprint: Blueprint) -> list[Cha
     """Those of the changes that write the configuration of a server."""
     paths = {server.config for server in blueprint.servers}
     return [change for change in changes if isinstance(change.action, File) and change.action.path in paths]
+
+
+def user_changes(blueprint: Blueprint, state: HostState, lines: UserLines) -> list[Change]:
+    """See `Site.accept_logins`. The host edits its files, because their secrets never leave it."""
+    if state.restoring:
+        return []
+    processes = {one.config: one.process for one in blueprint.instances if state.path(one.config).kind == "file"}
+    edits = []
+    for change in all_changes(blueprint, state).of(Stage.FILES):
+        file = change.action
+        if isinstance(file, File) and (users := lines.get(processes.get(file.path, ""))):
+            action = ReplaceUsers(replace(file, content="\n".join(users) + "\n"))
+            edits.append(Change(Interim.LOGINS, f"let {file.path} accept the new login", action))
+    return edits
 
 
 def switches_servers(blueprint: Blueprint, state: HostState) -> bool:

@@ -80,6 +80,12 @@ class Stage(StrEnum):
     IDENTITIES = "Restore identities"
 
 
+class Interim(StrEnum):
+    """Batches that only keep a host safe while its servers change. A later `Stage` leaves nothing of them."""
+
+    LOGINS = "Accept logins"
+
+
 @dataclass(frozen=True, slots=True)
 class Change:
     """One change: its batch, a short text without secrets, and the action."""

@@ -59,6 +59,14 @@ put() { # <path> <owner> <group> <mode>, base64 on stdin: whole or not at all
   fi
 }
 
+put_users() { # like `put`, but stdin has only `user` lines, which replace those of the same users
+  base64 -d >"$work/users" || return 1
+  # shellcheck disable=SC2016  # for awk
+  with_file "$1" awk 'NR == FNR { new[$2]; next } !($1 == "user" && $2 in new)' "$work/users" - >"$work/others" || return 1
+  encoded=$(cat "$work/others" "$work/users" | base64) || return 1
+  printf '%s\n' "$encoded" | put "$@"
+}
+
 # Another user may replace the new file by a link at any moment. So root changes only the file that it holds open.
 put_among_others() { # <./name> <owner> <group> <mode>, base64 on stdin
   rm -f ./.shardwright.* 2>/dev/null

@@ -1,0 +1,36 @@
+"""The step between two Secrets that refuse each other's logins: the old one, with users that accept both."""
+
+from __future__ import annotations
+
+from base64 import b64decode, b64encode
+from collections.abc import Iterable
+from dataclasses import replace
+
+from shardwright.platforms.kubernetes.control.client.api import Api
+from shardwright.platforms.kubernetes.control.rollout.apply_manifests import ObjectChange
+from shardwright.platforms.kubernetes.control.storage.restores import is_closed
+from shardwright.server.users import UserLines, with_users
+
+_DATA = "\ndata:\n"
+"""Begins the last section of a rendered Secret."""
+
+
+def secret_with_users(api: Api, changes: Iterable[ObjectChange], lines: UserLines) -> list[ObjectChange]:
+    """The change that puts these users into the pods' Secret; none unless `changes` rewrite that Secret."""
+    for change in changes:
+        wanted = change.manifest
+        if wanted.kind != "Secret" or wanted.name != wanted.cluster:
+            continue
+        if not any(field.path.startswith("data") for field in change.fields) or is_closed(api, wanted.cluster):
+            continue
+        head, _, wanted_fields = wanted.text.partition(_DATA)
+        text = head + _DATA
+        for name, encoded in ((api.get("Secret", wanted.name) or {}).get("data") or {}).items():
+            process, _, kind = name.partition(".")
+            if kind == "conf" and process in lines:
+                content = with_users(b64decode(encoded).decode(), lines[process])
+                text += f'  {name}: "{b64encode(content.encode()).decode()}"\n'
+            elif f"  {name}: " in wanted_fields:  # an apply would claim the fields of others
+                text += f'  {name}: "{encoded}"\n'
+        return [replace(change, manifest=replace(wanted, text=text))]
+    return []
