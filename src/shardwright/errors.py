@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from typing import Self
 
 NAMED_CHANGES = 3
 """How many of the changes made before an error its text lists."""
@@ -54,6 +55,23 @@ class ShardwrightError(Exception):
         if self.hint:
             lines.append(f"  hint: {self.hint}")
         return "\n".join(lines)
+
+    def amended(
+        self,
+        *,
+        message: str = "",
+        hint: str = "",
+        context: Mapping[str, str] | None = None,
+        offers_consent: bool = False,
+    ) -> Self:
+        """A copy of the same class, with another message or hint, or more context. What is not given stays."""
+        copy = type(self).__new__(type(self), *self.args)  # subclasses have other arguments
+        vars(copy).update(vars(self))
+        copy.message = message or self.message
+        copy.hint = hint or self.hint
+        copy.context = {**self.context, **(context or {})}
+        copy.offers_consent = offers_consent or self.offers_consent
+        return copy
 
     def reword(self, wording: Callable[[str], str]) -> None:
         """Apply `wording` to message and hint, so that they name what the user can type."""

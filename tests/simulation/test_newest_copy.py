@@ -21,7 +21,7 @@ from shardwright.errors import ShardwrightError
 from shardwright.model.run import Command
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.replication.key_watch import KeyWatch
-from shardwright.modes.replication.recovery import recover
+from shardwright.modes.replication.recovery import Recovery, recover
 from shardwright.modes.run_context import RunContext
 from shardwright.spec.model import Mode
 
@@ -236,7 +236,7 @@ def test_no_start_passes_over_older_files_whose_consent_the_first_survey_did_not
         day = BadDay(fates, **setting)
         decision = decide(day)
         if decision.aside and decision.hazards and not decision.elects and not decision.shard.primary.unknown:
-            with patch.object(recovery, "_is_pending", lambda _: True), pytest.raises(ShardwrightError) as refusal:
+            with patch.object(Recovery, "is_pending", new=True), pytest.raises(ShardwrightError) as refusal:
                 start.start(session_of(day, Command.START))  # as with pods, no silent host ends the run before
             assert (refusal.value.exit_code, day.effects) == (4, 0), fates
             tried += 1
@@ -245,6 +245,6 @@ def test_no_start_passes_over_older_files_whose_consent_the_first_survey_did_not
 
 def test_without_the_survey_the_newest_copy_is_lost():
     setting = {"sharded": True, "majority": False, "aof": True}
-    with patch.object(recovery, "survey", lambda _: ()):
+    with patch.object(recovery, "_look", lambda *_, **__: ()):
         day = BadDay((("crashed", "older"), ("crashed", "whole")), **setting)
         assert "the newest copy is gone" in [*faults_of_verb(day, Command.DEPLOY)]

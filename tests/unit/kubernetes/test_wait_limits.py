@@ -8,14 +8,14 @@ from types import SimpleNamespace
 import pytest
 from tests.kit.fake_cluster.clock import VirtualClock
 
-from shardwright.app.data_safety import recovery
 from shardwright.app.kubernetes.disks import Volumes
 from shardwright.errors import ApplyError, PlanError
 from shardwright.model.disk import Disk, Position
 from shardwright.model.progress import no_progress
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
-from shardwright.modes.replication.recovery import recover
+from shardwright.modes.replication.recovery_phases import Consents, Survey
+from shardwright.modes.replication.recovery_plan import plan_recovery
 from shardwright.modes.replication.survey import ShardSurvey, member_at
 from shardwright.platforms.kubernetes.control.pods.readiness import Readiness
 from shardwright.platforms.kubernetes.control.pods.watch_pods import PodWait, read_pods
@@ -172,18 +172,15 @@ def test_pods_get_their_volumes_when_kubernetes_detaches_them_after_six_minutes(
     assert PodWait(api, api.clock, "cache", no_progress).until_running(["one-0"])["one-0"].running
 
 
-def test_a_stopped_primary_leads_without_a_copy_that_was_not_read_in_time_only_with_consent(monkeypatch):
-    monkeypatch.setattr(recovery, "_newer_backups", lambda *_: ())
+def test_a_stopped_primary_leads_without_a_copy_that_was_not_read_in_time_only_with_consent():
     disks = {"one-0": Disk(position=Position(offset=9)), "one-1": Disk(unknown="FailedScheduling", late=True)}
     primary, replica = (
         member_at(Seat(name, ""), Silence(Seat(name, ""), "refused", ""), disk) for name, disk in disks.items()
     )
-    shards = [recover(ShardSurvey("slots 0-5460", primary, (replica,)))]
-    session = SimpleNamespace(found=(), request=SimpleNamespace(primary="", allow=()))
+    survey = Survey([ShardSurvey("slots 0-5460", primary, (replica,))], in_pods=True)
     with pytest.raises(PlanError, match=r"discards-writes: .*one-1 .*FailedScheduling"):
-        recovery.require_decision(session, shards)
-    session.request.allow = ("discards-writes",)
-    recovery.require_decision(session, shards)
+        raise plan_recovery(survey, Consents()).refusal.error
+    assert plan_recovery(survey, Consents(["discards-writes"])).refusal is None
 
 
 @pytest.mark.parametrize(("deleted", "silent", "seconds"), [(True, True, 20), (True, False, 0), (False, True, 0)])

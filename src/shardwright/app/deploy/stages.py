@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 
-from shardwright.app.data_safety import recovery
+from shardwright.app.data_safety.recovery import RecoveryRun, Rescued
 from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
 from shardwright.app.deploy.idle_imports import importing_when_idle
@@ -61,11 +61,11 @@ def end_without_hosts(session: Session, error: ShardwrightError) -> None:
     """End a deploy whose front end has lost hosts. Replicas on the other hosts can still take over from theirs."""
     with suppress(ShardwrightError):  # the error says more
         session.look()
+    recovery = RecoveryRun(session)
     if session.request.dry:
-        recovery.preview_recovery(session, (), error)
-    else:
-        recovery.rescue(session, error, before_change=Session.take_lock)
-    raise error
+        _, refusal = recovery.preview(error)
+        raise refusal or error
+    raise recovery.rescue(error, before_change=session.take_lock).error
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,19 +88,15 @@ class Deploy:
     Attributes:
         session: the run.
         saved_plan: the reviewed plan that the run carries out.
-        recoveries: what each shard needs, if the run has surveyed their copies.
         rewritten: the running servers, if any gets a new configuration.
         losing_modules: those of them whose append-only files need a module that they lose.
-        undecided: whether the user must choose among copies, or consent to a recovery.
         only_servers: whether a preview has found that somebody else runs the servers.
     """
 
     session: Session
     saved_plan: SavedPlan | None = None
-    recoveries: Sequence[Recovery] = ()
     rewritten: Sequence[Seat] = ()
     losing_modules: Sequence[Seat] = ()
-    undecided: bool = False
     only_servers: bool = False
 
     def run(self) -> None:
@@ -142,7 +138,7 @@ class Deploy:
     def _applying_stages(self) -> tuple[_Stage, ...]:
         return (
             _Stage.check(self.survey),
-            _Stage(lambda: recovery.promote_first(self.session, self.recoveries), self.check_saved_plan),
+            _Stage(self.recovery.promote_first, self.check_saved_plan),
         )
 
     def preview(self) -> ShardwrightError | None:
@@ -163,8 +159,8 @@ class Deploy:
             preview = replace(preview, silent=plan.silent)
         if not isinstance(plan, ShardwrightError):
             preview = replace(preview, servers=plan)
-        elif not self.undecided:
-            steps, refusal = recovery.preview_recovery(session, self.recoveries, refusal, rescues=self.rescues)
+        elif self.recovery.plan.refusal is None:
+            steps, refusal = self.recovery.preview(refusal, rescues=self.rescues)
             preview = replace(preview, recovery=steps, has_data=bool(self.recoveries))
         session.preview = replace(preview, error=refusal)
         return refusal
@@ -209,13 +205,7 @@ class Deploy:
 
     def survey(self) -> None:
         """If a server is down, find the newest copy of each shard. Refuse to go on if the user has to decide."""
-        if recovery.needs_survey(self.session):
-            self.recoveries = recovery.survey(self.session)
-            try:
-                recovery.require_decision(self.session, self.recoveries)
-            except PlanError:
-                self.undecided = True
-                raise
+        self.recovery.decide()
 
     def check_saved_plan(self) -> None:
         """Refuse a reviewed plan that no longer fits the servers."""
@@ -231,9 +221,9 @@ class Deploy:
         if (healing := session.site.healing()) is None or not healing.has_lost_members:
             return
         with self._rescuing():
-            healing.replace_lost_members(self.recoveries, partial(recovery.promote_first, session, self.recoveries))
+            healing.replace_lost_members(self.recoveries, self.recovery.promote_first)
             session.site.inspect()
-        self.recoveries = recovery.with_work_on_disks(self.recoveries)
+        self.recovery.forget_settled()
 
     def _preview_lost_members(self) -> None:
         if (healing := self.session.site.healing()) is None:
@@ -293,9 +283,9 @@ class Deploy:
 
     def prepare(self) -> None:
         """Install the engine, write the configuration, and start the servers. The newest copy of each shard leads."""
-        recovery.promote_first(self.session, self.recoveries)
+        self.recovery.promote_first()
         with self._rescuing():
-            self.prepare_site(partial(recovery.set_older_aside, self.session, self.recoveries))
+            self.prepare_site(self.recovery.before_start)
 
     def prepare_site(self, before_start: Callable[[], object]) -> None:
         """See `Site.prepare`."""
@@ -306,8 +296,9 @@ class Deploy:
         try:
             self._converge_once()
         except ShardwrightError as obstacle:
-            if not self._rescue(obstacle) or obstacle.code not in recovery.SHARD_DOWN:
-                raise
+            rescued = self._rescue(obstacle)
+            if not rescued.may_go_on:
+                raise rescued.error from obstacle.__cause__
             self._converge_once()
 
     def _preview_convergence(self) -> None:
@@ -332,6 +323,16 @@ class Deploy:
         assert proof is not None
         if proof.report.healthy:
             self.session.site.finish(proof)
+
+    @cached_property
+    def recovery(self) -> RecoveryRun:
+        """Lets the newest copy of each shard lead."""
+        return RecoveryRun(self.session)
+
+    @property
+    def recoveries(self) -> Sequence[Recovery]:
+        """What each shard needs, if the run has surveyed their copies."""
+        return self.recovery.plan.recoveries
 
     @property
     def rescues(self) -> bool:
@@ -404,8 +405,8 @@ class Deploy:
         with self.session.context() as given, self._keeping_unreached_data(given) as context:
             self.deploy_servers(context, self.session.findings())
 
-    def _rescue(self, obstacle: ShardwrightError) -> bool:
-        return self.rescues and recovery.rescue(self.session, obstacle)
+    def _rescue(self, obstacle: ShardwrightError) -> Rescued:
+        return self.recovery.rescue(obstacle) if self.rescues else Rescued(obstacle)
 
     @contextmanager
     def _rescuing(self) -> Iterator[None]:
@@ -413,8 +414,7 @@ class Deploy:
         try:
             yield
         except ShardwrightError as obstacle:
-            self._rescue(obstacle)
-            raise
+            raise self._rescue(obstacle).error from obstacle.__cause__
 
     @contextmanager
     def _keeping_unreached_data(self, context: RunContext) -> Iterator[RunContext]:

@@ -41,10 +41,8 @@ def _look(session: Session) -> Report:
         restoring = unfinished_findings(session, context.transport) if _any_answers(report) else ()
     report = replace(report, findings=(*restoring, *session.platform.findings(), *causes_first(report.findings)))
     if not all(shard.primary is not None and shard.primary.role == "primary" for shard in report.shards):
-        from shardwright.app.data_safety.recovery import (  # only a shard without a primary needs it
-            copy_findings,
-            survey,
-        )
+        from shardwright.app.data_safety.recovery import survey  # only a shard without a primary needs them
+        from shardwright.modes.replication.recovery import copy_findings
 
         copies = copy_findings(survey(session, disks=False))
         report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from shardwright.app.data_safety import recovery
+from shardwright.app.data_safety import recovery_steps
+from shardwright.app.data_safety.recovery import RecoveryRun
 from shardwright.app.data_safety.unfinished_restore import unfinished_findings
 from shardwright.app.executor import execute
 from shardwright.app.health.proof import prove
@@ -21,6 +22,7 @@ from shardwright.model.progress import PhaseProgress
 from shardwright.model.seat import Seat
 from shardwright.modes.replication.control.last_writes import await_loaded, end_pause_of_stop
 from shardwright.modes.replication.recovery import Recovery
+from shardwright.modes.replication.recovery_phases import Promotion
 from shardwright.modes.settings.control.undo_leftovers import undo_leftovers
 
 
@@ -52,26 +54,27 @@ def start(session: Session) -> None:
     Raises:
         ShardwrightError: the start was refused, or a process did not start. The next run continues.
     """
-    execute(session, _Starting(session, session.site.power()))
+    execute(session, _Starting(session, session.site.power(), RecoveryRun(session)))
 
 
 @dataclass
 class _Starting(Job[StartStep]):
-    """`_surveyed` has each shard as it was before the first change; `_to_promote` those of the planned promotions."""
+    """`_to_promote` is what the guards and the servers have left undone after the start."""
 
     session: Session
     power: Power
-    _surveyed: Sequence[Recovery] = ()
-    _to_promote: Sequence[Recovery] = ()
+    recovery: RecoveryRun
+    _to_promote: Promotion = Promotion()
     subject = "the start"
 
     def plan(self) -> Plan[StartStep]:
-        self._surveyed = recovery.survey_if_down(self.session)
-        aside: list[Phase[StartStep]] = [*recovery.aside_phases(self.session, self._surveyed)]
+        self.recovery.decide()
+        plan = self.recovery.plan
+        aside: list[Phase[StartStep]] = [*recovery_steps.shown(self.session, plan.before_start)]
         if not aside and any(shard.aside for shard in self._surveyed):
             # Older files need a consent to go aside, and a disk was not ready. The second survey decides, or refuses.
             aside = [_SURVEY_AGAIN]
-        promotions = recovery.promotion_phases(recovery.expected_promotions(self.session, self._surveyed))
+        promotions = recovery_steps.shown(self.session, (*plan.at_once, *plan.after_start))
         return Plan((*aside, *self._start_phases(), *promotions))
 
     def delegates(self, phase: Phase[StartStep]) -> bool:
@@ -79,9 +82,9 @@ class _Starting(Job[StartStep]):
 
     def carry_out(self, phase: Phase[StartStep], progress: PhaseProgress) -> None:
         if _sets_aside(phase):
-            recovery.set_older_aside(self.session, self._surveyed)
+            self.recovery.before_start()
         elif _has(phase, Promote):
-            recovery.promote(self.session, self._to_promote[:1])
+            recovery_steps.carry_out(self.session, self._to_promote)
         elif _has(phase, Start):
             self._resume_running()  # a killed run may have started the primaries
             self.power.start([step.node for step in phase.steps if isinstance(step, Start)], progress)
@@ -97,12 +100,11 @@ class _Starting(Job[StartStep]):
         if _has(done, Start):
             return Plan(tuple(left))
         if _has(done, Promote):
-            self._to_promote = self._to_promote[1:]
-        else:
-            # Everything runs. The guard and the servers may have promoted the newest copies by themselves.
-            self.session.find_servers()
-            self._to_promote = recovery.still_to_promote(self.session, self._surveyed)
-        return Plan(tuple(recovery.promotion_phases(self._to_promote)))
+            return Plan()  # all heirs were promoted together
+        # Everything runs. The guard and the servers may have promoted the newest copies by themselves.
+        self.session.find_servers()
+        self._to_promote = self.recovery.still_to_promote()
+        return Plan(recovery_steps.promotion_steps(self._to_promote))
 
     def remarks(self, plan: Plan[StartStep]) -> Iterable[str]:
         return () if plan.steps else (f"nothing of {self.session.environment.spec.name} is stopped",)
@@ -116,6 +118,11 @@ class _Starting(Job[StartStep]):
                 session.mode.spread_primaries(context)
             findings = (*session.findings(), *unfinished_findings(session, context.transport))
             prove(session, session.mode.verify(context, extra_findings=findings), surveyed=bool(self._surveyed))
+
+    @property
+    def _surveyed(self) -> Sequence[Recovery]:
+        """Each shard as it was before the first change."""
+        return self.recovery.plan.recoveries
 
     def _start_phases(self) -> Iterator[Phase[StartStep]]:
         """The last phase is always there: it waits until all servers have loaded their data."""

@@ -13,11 +13,11 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from shardwright.errors import PlanError
 from shardwright.model.disk import Position, Start
 from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard, SetAside
+from shardwright.model.report import Finding, Severity
 from shardwright.model.seat import Seat
 from shardwright.model.wording import duration
 from shardwright.modes.replication.positions import SAME_WRITES, Order, compare, compare_histories, contains
@@ -56,6 +56,16 @@ class Recovery:
     def successor(self) -> Member | None:
         """The leader, if it has to replace the primary."""
         return self.leader if self.leader is not self.shard.primary else None
+
+    @property
+    def can_take_over(self) -> bool:
+        """Whether the successor runs as a replica of the primary, so that it can be promoted now."""
+        return self.successor is not None and self.successor.answers and self.successor.follows
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether a member can be looked at only after the run has prepared its host."""
+        return any(member.pending for member in self.shard.members)
 
     @property
     def elects(self) -> bool:
@@ -143,23 +153,18 @@ def recover_cache(shard: ShardSurvey, chosen: Collection[str] = ()) -> Recovery:
     return replace(recovery, leader=primary)
 
 
-def unclear(recoveries: Sequence[Recovery]) -> PlanError | None:
-    """The error that asks the user to choose between rivals; None if there are none."""
-    open_questions = [recovery for recovery in recoveries if recovery.rivals]
-    if not open_questions:
-        return None
-    lines = [
-        f"\n- {recovery.shard.name}: {described(member)}" for recovery in open_questions for member in recovery.rivals
-    ]
-    names = ",".join(recovery.rivals[0].name for recovery in open_questions)
-    question = PlanError(
-        "primary-unclear",
-        f"each of these servers may have writes that the other members of its shard lack:{''.join(lines)}",
-        hint=f"shardwright deploy {ENVIRONMENT} --primary {names} --data allow=discards-writes  lets the first one lead; "
-        "name another one if its data is right. The others keep their files aside",
-    )
-    question.offers_consent = True
-    return question
+def copy_findings(recoveries: Sequence[Recovery]) -> Iterator[Finding]:
+    """For each shard whose primary is down or has no data: where its data is."""
+    for recovery in recoveries:
+        shard, leader = recovery.shard, recovery.leader
+        if leader is shard.primary and leader.running:
+            continue
+        members = "; ".join(map(described, shard.members))
+        if leader is None:
+            verdict = "the newest copy is not known" if not recovery.lost else "no member has a copy"
+        else:
+            verdict = f"the newest {'known ' if recovery.hazards else ''}copy is on {leader.name}"
+        yield Finding("shard-data", Severity.INFO, shard.name, f"{shard.name}: {verdict}: {members}")
 
 
 def described(member: Member) -> str:
