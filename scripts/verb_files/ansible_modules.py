@@ -19,11 +19,12 @@ from shardwright.frontends.ansible.runs import role_of
 from shardwright.model.run import Command
 
 RETURNS = {
-    "verdict": ("C(proved), C(not-proved) or C(done).", "when not in check mode", "str"),
+    "verdict": ("C(proved), C(partial), C(not-proved) or C(done).", "when not in check mode", "str"),
     "steps": ("The steps on the servers that were done.", "success", "list"),
     "done": ("The changes on hosts or in Kubernetes.", "success", "list"),
     "stdout_lines": ("The notes that the command line prints at the end, or with C(--dry).", "success", "list"),
     "findings": ("What was verified, each with code, severity, subject and message.", "after a verification", "list"),
+    "missing": ("The members that are down, and behind.", "after a verification", "list"),
     "hazards": (
         "The hazards of the plan, each with code, subject and message.",
         "in check mode, if the servers run",

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from shardwright.app.session import Session, warn_on_stderr
@@ -51,6 +51,7 @@ class FrontEnd:
         begun: called with the session before the first stage, for `interrupt`.
         operations: the user's own steps for each host of a reboot.
         lost_hosts: why it has lost hosts of a deploy. The run ends with this error, after it has rescued their shards.
+        unreachable: the error of each of `hosts` that it has tried in vain to log in to, by name. The run does not try.
     """
 
     connections: Connections | None = None
@@ -65,3 +66,4 @@ class FrontEnd:
     begun: Callable[[Session], object] = id
     operations: Operations | None = None
     lost_hosts: ShardwrightError | None = None
+    unreachable: Mapping[str, ShardwrightError] = field(default_factory=dict)

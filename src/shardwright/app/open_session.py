@@ -58,8 +58,10 @@ def open_session(environment: Environment, request: Request, front_end: FrontEnd
             checks_hosts=verb.checks_hosts,
             say=front_end.warn,
             progress=front_end.progress,
+            down=lambda: session.down,
         ) as platform:
-            yield new_session(environment, platform)
+            session: Session = new_session(environment, platform)
+            yield session
     else:
         yield new_session(environment, HostsPlatform())
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from shardwright.errors import ShardwrightError
 from shardwright.model.placement import PlaceForecast, Placement
 from shardwright.model.plan import Plan
+from shardwright.model.seat import Seat
 from shardwright.modes.mode import PlanPreview
 
 
@@ -23,6 +24,7 @@ class Preview:
         restores: whether a restore comes first. The plan for the servers is not known before that.
         has_data: whether the survey has found data, although servers are down.
         recovery: the steps that let the newest copy of each shard lead. They come before the plan for the servers.
+        down: the members that the run would skip.
     """
 
     placement: Placement
@@ -33,6 +35,7 @@ class Preview:
     restores: bool = False
     has_data: bool = False
     recovery: Plan = Plan()
+    down: frozenset[Seat] = frozenset()
 
     @property
     def changes(self) -> bool:

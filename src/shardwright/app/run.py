@@ -24,6 +24,7 @@ from shardwright.errors import ApplyError, PlanError, ServersSilent, Shardwright
 from shardwright.model.option_words import Wording
 from shardwright.model.report import Report
 from shardwright.model.run import RunRecord
+from shardwright.model.seat import Seat
 from shardwright.modes.mode import RunResult
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.report import ledger
@@ -41,6 +42,7 @@ class Outcome:
         notes: lines for the user: what a removal leaves, where a backup is, what another dry run would do.
         changed: whether anything was changed, or would be.
         wording: puts the text of `preview` into the user's words.
+        down: the members that the run has skipped.
     """
 
     record: RunRecord | None = None
@@ -50,6 +52,7 @@ class Outcome:
     notes: tuple[str, ...] = ()
     changed: bool = False
     wording: Wording = str
+    down: frozenset[Seat] = frozenset()
 
     @property
     def error(self) -> ShardwrightError | None:
@@ -173,7 +176,8 @@ def run_stages(session: Session, stages: Iterable[Stage]) -> Outcome:
     else:
         changed = session.pending
     report = session.told(proof.report) if proof is not None else None
-    return Outcome(record, proof, report, preview, tuple(map(session.worded, session.notes)), changed, session.worded)
+    notes = tuple(map(session.worded, session.notes))
+    return Outcome(record, proof, report, preview, notes, changed, session.worded, session.down)
 
 
 def interrupted(by: str) -> ApplyError:

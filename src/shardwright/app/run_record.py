@@ -27,6 +27,8 @@ def write(session: Session, proof: RunResult | None) -> RunRecord:
         return _store(session, None, _unfinished(session, None))
     report = session.told(proof.report)
     verdict, exit_code = (Verdict.PROVED, 0) if report.healthy else (Verdict.NOT_PROVED, 1)
+    if report.healthy and report.missing:
+        verdict = Verdict.PARTIAL
     record = replace(
         _unfinished(session, report), verdict=verdict, exit_code=exit_code, plan_fingerprint=proof.fingerprint
     )

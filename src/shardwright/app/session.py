@@ -81,6 +81,8 @@ class Session:
         failure: the error that has ended the run, once it is recorded.
         keys: see `RunContext`.
         large_keys: see `RunContext`.
+        down: see `RunContext`.
+        unreachable: the members whose host has cost this run a time-out. Nobody connects to them again, or to `down`.
     """
 
     environment: Environment
@@ -106,6 +108,8 @@ class Session:
     keys: KeyWatch = field(default_factory=KeyWatch)
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     failure: ShardwrightError | None = None
+    down: frozenset[Seat] = frozenset()
+    unreachable: frozenset[Seat] = frozenset()
 
     def __post_init__(self) -> None:
         """Give the run its id."""
@@ -190,7 +194,7 @@ class Session:
         """Make a transport that logs in with only this login; None: that does not log in. The caller closes it."""
         from shardwright.adapters.resp import RespTransport  # redis-py is slow to import
 
-        return RespTransport(self.environment.addresses, login, connect=self.connect)
+        return RespTransport(self.environment.addresses, login, connect=self.connect, down=self.down | self.unreachable)
 
     def transport(self) -> RespTransport:
         """Make a transport that logs in as the spec says. The caller closes it."""
@@ -238,6 +242,7 @@ class Session:
                 record=self.steps,
                 require_lock=self.require_lock,
                 left_out=self.platform.left_out,
+                down=self.down,
                 deep=self.request.deep,
                 keys=self.keys,
                 large_keys=self.large_keys,

@@ -32,6 +32,9 @@ class Site(Protocol):
     def look(self) -> None:
         """Read what a run needs that installs nothing: a verification, a backup, a drill."""
 
+    def down_members(self) -> Mapping[Seat, str]:
+        """The seats whose place is down, and why. Once they are in `Session.down`, all other methods leave them alone."""
+
     def inspect(self) -> None:
         """Read the state, and raise every refusal of a deploy."""
 

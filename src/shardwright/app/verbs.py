@@ -221,7 +221,7 @@ VERBS: Mapping[Command, Verb] = {
             "Installs, configures and starts the servers on all hosts, forms or changes the cluster, and verifies it. "
             "It harms neither data nor clients, unless you allow that hazard by name.",
             more_options=("out",),
-            returns=("findings", "hazards", "fingerprint"),
+            returns=("findings", "missing", "hazards", "fingerprint"),
             older_names={
                 "cluster_spec": "spec",
                 "host_spec": "spec",
@@ -351,6 +351,7 @@ VERBS: Mapping[Command, Verb] = {
         ("servers", "allow", "rebalance_primaries", "reports"),
         "power.restart:restart",
         preview="power.restart:preview_restart",
+        looks=False,
         supervises=True,
         function="restart",
         subcommand=Subcommand(

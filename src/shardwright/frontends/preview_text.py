@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from shardwright.model.plan import AddSlots
+from shardwright.model.wording import listed
 from shardwright.report.placement_text import (
     hosts_json,
     hosts_text,
@@ -44,11 +45,13 @@ def preview_text(seen: Preview, *, full: bool = False) -> str:
         parts.append(servers_missing(seen.placement, seen.silent))
     elif seen.error is None:
         parts.append(servers_awaited(seen.placement))
+    if seen.down:
+        parts.append(f"down and behind, and not in this plan: {listed(sorted(seen.down))}\n")
     return "\n".join(parts)
 
 
 def preview_json(seen: Preview) -> dict[str, Any]:
-    """The preview as data. `empty` is true only if every host was checked and nothing is to be done anywhere."""
+    """The preview as data. `empty` is true only if every living host was checked and nothing is to be done anywhere."""
     servers = seen.servers
     planned = (
         plan_json(servers.made, servers.price)
@@ -57,6 +60,7 @@ def preview_json(seen: Preview) -> dict[str, Any]:
     )
     nothing = bool(planned["empty"]) and _settled(seen)
     around = {"servers_run": servers is not None, "placement": placement_json(seen.placement)}
+    around["missing"] = [seat.name for seat in sorted(seen.down)]
     recovery = [str(step) for step in seen.recovery.steps]
     return {**planned, "empty": nothing, **around, "hosts": hosts_json(seen.places), "recovery": recovery}
 

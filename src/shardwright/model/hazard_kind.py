@@ -50,6 +50,7 @@ class HazardKind(StrEnum):
     SERVES_PARTIAL_DATA = "serves-partial-data"
     SHORTENS_DURABILITY = "shortens-durability"
     SKIPS_DAMAGED_SHARDS = "skips-damaged-shards"
+    SKIPS_DOWN_MEMBERS = "skips-down-members"
     STARTS_EMPTY = "starts-empty"
     STARTS_SECOND_CLUSTER = "starts-second-cluster"
     STOPS_SERVERS = "stops-servers"

@@ -80,6 +80,7 @@ class Report:
         spares: servers outside all shards.
         sentinels: number of Sentinels that answered; None in a cluster.
         standalone: whether it is about a single server, without replicas and Sentinels.
+        missing: the names of the members that are down. If the report is healthy, it proves only the others.
     """
 
     cluster: str
@@ -91,6 +92,7 @@ class Report:
     spares: tuple[MemberRow, ...] = ()
     sentinels: int | None = None
     standalone: bool = False
+    missing: tuple[str, ...] = ()
 
     def worded(self, wording: Wording) -> Report:
         """Return the report with its messages and hints in the words of a front end."""

@@ -40,10 +40,11 @@ class Verdict(StrEnum):
 
     `PROVED`: every check passed. `NOT_PROVED`: a check failed. `FAILED`: an error ended the run. `REFUSED`: the run
     stopped before any change, because a consent was missing or `cluster.yml` was invalid. `DONE`: the run succeeded and
-    has nothing to check (`remove`).
+    has nothing to check (`remove`). `PARTIAL`: every check passed, but the run has skipped members that are down.
     """
 
     PROVED = "proved"
+    PARTIAL = "partial"
     NOT_PROVED = "not-proved"
     FAILED = "failed"
     REFUSED = "refused"

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from shardwright.model.seat import Seat
     from shardwright.model.servers import Servers
     from shardwright.model.shard_state import ShardState
+    from shardwright.modes.replication.down_members import Obstacle
     from shardwright.modes.replication.maintenance import Group
     from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
     from shardwright.modes.replication.vanished_hosts import Vanished
@@ -168,6 +169,9 @@ class Mode(Protocol):
             ObservationError: a server did not answer.
             PlanError: there is no safe plan.
         """
+
+    def obstacle_without(self, context: RunContext) -> Obstacle | None:
+        """Why a run can't go on without `context.down`; None if it can. It looks once, and only at the others."""
 
     def growth_hazards(self, context: RunContext, new: Collection[str]) -> tuple[Hazard, ...]:
         """The hazards that the plan will have once the processes with the names in `new` run. Changes nothing.

@@ -48,6 +48,7 @@ class RunContext:
         record: what the run has done to the servers.
         require_lock: fails if the run has lost its lock.
         left_out: hosts that the run does not change.
+        down: the servers, Sentinels and proxies that the run goes on without. See `app.down_members`.
         deep: whether to compare every key of each replica with its primary, and to measure it; not only a sample.
         look_again: asks for another run after so many seconds. Without it, this run waits for that time itself.
         keys: remembers the keys that the run has seen. The proof fails if they are gone.
@@ -72,6 +73,7 @@ class RunContext:
     record: PhaseRecord = field(default_factory=PhaseRecord)
     require_lock: RequireLock = no_lock
     left_out: Collection[str] = ()
+    down: frozenset[Seat] = frozenset()
     deep: bool = False
     look_again: Callable[[float], object] | None = None
     keys: KeyWatch = field(default_factory=KeyWatch)

@@ -30,6 +30,7 @@ from shardwright.report.text import (
 _SCRIPT = "onbeforeprint=function(){for(const d of document.getElementsByTagName(`details`))d.open=true}"
 _KINDS = {
     Verdict.PROVED: "ok",
+    Verdict.PARTIAL: "warning",
     Verdict.NOT_PROVED: "error",
     Verdict.FAILED: "error",
     Verdict.REFUSED: "warning",

@@ -97,6 +97,7 @@ def _cluster(report: Report) -> dict[str, Any]:
         "product": report.product,
         "healthy": report.healthy,
         "nodes": len(members(report)),
+        "missing": list(report.missing),
         "slots_total": report.slots_wanted,
         "slots_served": report.slots_served,
         "slots_unowned": str(unowned(report)),

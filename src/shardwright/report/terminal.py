@@ -38,7 +38,7 @@ BRIEF_REPEATS = 2
 BRIEF_LINES = 14
 """Lines for the table and the findings of a deploy that changed nothing. With progress and verdict, it prints 20."""
 TABLE_HEAD = 2
-_GOOD = (Verdict.PROVED, Verdict.DONE)
+_VERDICT_STYLES = {Verdict.PROVED: "bold green", Verdict.DONE: "bold green", Verdict.PARTIAL: "bold yellow"}
 
 
 def report_table(
@@ -77,8 +77,8 @@ def report_table(
         _print(console, Text(output.shown(line)))
     if run.verdict is not Verdict.DONE:
         _print(console, Text(changes_line(run)))
-    good = shown_verdict(report, run) in _GOOD
-    _print(console, Text(verdict_line(report, run), style="bold green" if good else "bold red"))
+    style = _VERDICT_STYLES.get(shown_verdict(report, run), "bold red")
+    _print(console, Text(verdict_line(report, run), style=style))
 
 
 def _one_of_each_code(findings: Iterable[Finding]) -> Iterator[Finding]:

@@ -9,12 +9,13 @@ from __future__ import annotations
 from shardwright.model.report import Finding, MemberRow, Report, Severity
 from shardwright.model.run import RunRecord, Verdict
 from shardwright.model.slots import ALL_SLOTS, SlotSet
-from shardwright.model.wording import count, duration
+from shardwright.model.wording import count, duration, listed
 
 GRAVEST_FIRST = (Severity.ERROR, Severity.WARNING, Severity.INFO, Severity.OK)
 
 _VERDICT_WORDS = {
     Verdict.PROVED: "proved",
+    Verdict.PARTIAL: "partial",
     Verdict.NOT_PROVED: "not proved",
     Verdict.FAILED: "failed",
     Verdict.REFUSED: "refused",
@@ -25,13 +26,15 @@ _VERDICT_WORDS = {
 def verdict_of(report: Report) -> Verdict:
     """What a report proves. Without findings, nothing was checked; unless all slots are served, nothing is proved."""
     proved = report.healthy and bool(report.findings) and report.slots_served == report.slots_wanted
-    return Verdict.PROVED if proved else Verdict.NOT_PROVED
+    if not proved:
+        return Verdict.NOT_PROVED
+    return Verdict.PARTIAL if report.missing else Verdict.PROVED
 
 
 def shown_verdict(report: Report | None, run: RunRecord) -> Verdict:
-    """The run's verdict, except that `PROVED` needs a report that proves it."""
-    if run.verdict is Verdict.PROVED and (report is None or verdict_of(report) is not Verdict.PROVED):
-        return Verdict.NOT_PROVED
+    """The run's verdict, except that `PROVED` and `PARTIAL` need a report that proves them."""
+    if run.verdict in (Verdict.PROVED, Verdict.PARTIAL):
+        return verdict_of(report) if report is not None else Verdict.NOT_PROVED
     return run.verdict
 
 
@@ -124,6 +127,8 @@ def _why(verdict: Verdict, report: Report | None, run: RunRecord) -> str:
     counts = counts_text(report)
     if verdict is Verdict.PROVED:
         return counts if report.drift is None else f"no drift; {counts}"
+    if verdict is Verdict.PARTIAL:
+        return f"down and behind: {listed(report.missing)}; checked only the others: {counts}"
     errors = of_severity(report, Severity.ERROR)
     codes = list(dict.fromkeys(f.code for f in errors))
     if not errors:

@@ -49,6 +49,9 @@ class FakeSite:
 
     inspect = look
 
+    def down_members(self) -> dict[Seat, str]:
+        return {}
+
     def rewriting(self) -> tuple[Seat, ...]:
         return () if self.hosts.files == self.wanted else tuple(self.started())
 

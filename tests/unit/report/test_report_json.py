@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -48,7 +49,8 @@ def test_without_a_report() -> None:
 
 
 def test_every_key_is_documented_and_every_documented_key_exists() -> None:
-    found = keys(report_json(samples.broken(), samples.run())) | keys(report_json(samples.healthy(), samples.run()))
+    partial = replace(samples.healthy(), missing=("cache-7:6379",))
+    found = keys(report_json(samples.broken(), samples.run())) | keys(report_json(partial, samples.run()))
     text = DOCS.read_text(encoding="utf-8")
     table = text.partition("<!-- json-keys -->")[2].partition("<!-- /json-keys -->")[0]
     cells = [line.split("|")[1] for line in table.splitlines() if line.startswith("| `")]

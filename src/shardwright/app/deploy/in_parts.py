@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection
 
 from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
 from shardwright.app.deploy.stages import Deploy
+from shardwright.app.down_members import offering_to_skip, skip_down_members
 from shardwright.app.hosts.site import HostSite
 from shardwright.app.session import Session
 
@@ -35,12 +36,14 @@ class DeployInParts(Deploy):
     def form(self, unproved: Collection[str]) -> None:
         """Go on once the servers run. `unproved` is what `HostSite.unproved_firewalls` said before any change."""
         site = hosts_of(self.session)
+        skip_down_members(self.session)
         site.look()
         for host in site.included:  # an earlier task has written the rest of the files
             site.pending.hold_back(host, host.wanted().changes)
         site.prove_firewalls(unproved)
         if may_keep_files(self.session):  # the survey was made by an earlier task
             self.session.found += report_files_aside(self.session, marks=True)
-        self.converge()
+        with offering_to_skip(self.session):
+            self.converge()
         if self.session.proof is not None and self.session.proof.report.healthy:
             site.mark_data()

@@ -15,6 +15,7 @@ from shardwright.app.data_safety.recovery import RecoveryRun, Rescued
 from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
 from shardwright.app.deploy.idle_imports import importing_when_idle
+from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
 from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview
 from shardwright.app.session import Session
@@ -121,9 +122,11 @@ class Deploy:
         """The stages for servers that run. They change no files or packages."""
         self.read_saved_plan()
         self.session.take_lock()
-        for stage in self._applying_stages():
-            stage.run()
-        self.converge()
+        skip_down_members(self.session)
+        with offering_to_skip(self.session):
+            for stage in self._applying_stages():
+                stage.run()
+            self.converge()
 
     def _installing_stages(self) -> tuple[_Stage, ...]:
         return (
@@ -145,12 +148,14 @@ class Deploy:
         """Find out what the run would do, and keep that in the session. Returns the error that would end the run."""
         session, refusal = self.session, None
         installs = session.installed is not None
+        skip_down_members(session)
         places = session.site.forecast() if installs else ()
-        session.preview = Preview(session.mode.placement, places)
+        session.preview = Preview(session.mode.placement, places, down=session.down)
         try:
-            for stage in self._installing_stages() if installs else self._applying_stages():
-                stage.preview()
-            self._preview_convergence()
+            with offering_to_skip(session):
+                for stage in self._installing_stages() if installs else self._applying_stages():
+                    stage.preview()
+                self._preview_convergence()
         except ShardwrightError as error:
             refusal = error
         # The steps are shown beside a refusal, too: they help to decide.
@@ -174,11 +179,15 @@ class Deploy:
 
     def inspect(self) -> None:
         """Look at all hosts or pods, and refuse what can't be deployed there."""
-        with self._rescuing(), importing_when_idle(_LATER_IMPORTS[self.session.environment.spec.mode]):
+        skip_down_members(self.session)
+        later_imports = _LATER_IMPORTS[self.session.environment.spec.mode]
+        with self._rescuing(), offering_to_skip(self.session), importing_when_idle(later_imports):
             try:
                 self.session.site.inspect()
             except PlanError as refusal:
                 raise self._with_other_reasons(refusal) from None
+            if self.knows_options:
+                refuse_down_members(self.session)
         self.survey()
 
     def _preview_inspection(self) -> None:
@@ -194,6 +203,7 @@ class Deploy:
                 refusal.context["to plan for apply, which needs no login on the hosts"] = line
             raise refusal
         if not self.only_servers:
+            refuse_down_members(session)
             self.survey()
 
     def _with_other_reasons(self, refusal: ShardwrightError) -> ShardwrightError:
@@ -314,7 +324,7 @@ class Deploy:
         session = self.session
         if self.saved_plan is not None or self.restores or (healing := session.site.healing()) is None:
             return
-        if session.proof is not None and session.proof.report.healthy:
+        if session.proof is not None and session.proof.report.healthy and not session.down:
             healing.restore_spread(self.converge)
 
     def finish(self) -> None:

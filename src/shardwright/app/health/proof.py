@@ -9,6 +9,7 @@ from pathlib import Path
 
 from shardwright.app.data_safety.files_aside import report_files_aside
 from shardwright.app.data_safety.missing_keys import with_missing_keys
+from shardwright.app.down_members import with_down_members
 from shardwright.app.health.silence_causes import with_silence_causes
 from shardwright.app.health.unfinished_runs import with_unfinished_run_first
 from shardwright.app.session import Session
@@ -42,6 +43,8 @@ def prove(session: Session, result: RunResult, *, restored: bool = False, survey
     findings += tuple(_new_ca(session, result.report))
     report = with_missing_keys(session, replace(result.report, findings=findings), restored=restored, surveyed=surveyed)
     report = with_unfinished_run_first(with_silence_causes(session.platform, report))
+    if session.down:
+        report = with_down_members(report)
     session.proof = _Proof(report, result.changed, result.fingerprint, result.steps, result.identities)
 
 

@@ -13,6 +13,7 @@ from shardwright.app.session import Session
 from shardwright.errors import ObservationError
 from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.report import Finding, Report, Severity
+from shardwright.modes.replication.down_members import behind_finding
 from shardwright.report.causes import causes_first
 
 
@@ -46,6 +47,8 @@ def _look(session: Session) -> Report:
 
         copies = copy_findings(survey(session, disks=False))
         report = replace(report, findings=(*_waiting_guards(session), *report.findings, *copies))
+    elif report.missing:
+        report = replace(report, findings=(*report.findings, behind_finding(report.cluster, report.missing)))
     report = with_silence_causes(session.platform, report)
     clients = session.platform.client_findings(report, wait=False)
     return with_missing_keys(session, replace(report, findings=(*report.findings, *clients)))

@@ -18,6 +18,7 @@ from shardwright.platforms.hosts.control.connections import Connections
 from shardwright.platforms.hosts.control.lock import ClusterLock
 from shardwright.platforms.hosts.control.lock_scope import folder_key
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
+from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
 from shardwright.platforms.hosts.platform import HostsPlatform
 from shardwright.platforms.hosts.script_errors import subject
 from shardwright.platforms.hosts.state.host_findings import HostSummary, LeftOut
@@ -44,6 +45,7 @@ def servers_platform(
     checks_hosts: bool,
     say: Say,
     progress: Progress = no_progress,
+    down: Callable[[], Collection[Seat]] = tuple,
 ) -> Iterator[HostsPlatform]:
     """Open the platform for a run that only works on servers. Uses ssh only if something needs it.
 
@@ -54,11 +56,14 @@ def servers_platform(
         checks_hosts: whether the run also checks the hosts, if it can log in there.
         say: called with warnings.
         progress: is told what a restart waits for on its host.
+        down: returns the members that the run skips.
     """
     spec, told = environment.spec, cache(partial(_judge, environment)) if checks_hosts else tuple
     if spec.transport is Transport.SSH or restart or lock:
         with open_connections(spec.hosts) as connections:
-            platform = _platform(connections, environment, lock=lock, restart=restart, say=say, progress=progress)
+            platform = _platform(
+                OneLoginTry(connections), environment, down, lock=lock, restart=restart, say=say, progress=progress
+            )
             yield replace(platform, told=told, limited=UNSEEN)
     else:
         guards = partial(_try_guards, environment) if checks_hosts else None
@@ -165,7 +170,14 @@ def host_access(environment: Environment) -> Iterator[HostAccess]:
 
 
 def _platform(
-    connections: Connections, environment: Environment, *, lock: bool, restart: bool, say: Say, progress: Progress
+    connections: Connections,
+    environment: Environment,
+    down: Callable[[], Collection[Seat]],
+    *,
+    lock: bool,
+    restart: bool,
+    say: Say,
+    progress: Progress,
 ) -> HostsPlatform:
     from shardwright.platforms.hosts.blueprint.paths import HostPaths
     from shardwright.platforms.hosts.control.bus_prober import ShellProber
@@ -181,7 +193,7 @@ def _platform(
         say(f"{subject(host)}: {text}")
 
     trust, by_address = HostPaths.trust_of(spec), not spec.allows_dns_certificates
-    looks = observe_hosts(spec, environment.blueprints, shell)
+    looks = observe_hosts(spec, environment.blueprints, shell, down)
     return HostsPlatform(
         connect=through_hosts(spec, connections),
         lock=ClusterLock(spec, connections) if lock else None,

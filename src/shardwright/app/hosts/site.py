@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import starmap
 from typing import TYPE_CHECKING, Any
 
+from shardwright.app.down_members import silent_hosts
 from shardwright.app.environment import Environment
 from shardwright.app.front_end import FrontEnd
 from shardwright.app.hosts import check_passwords, firewall, nodes_conf_copies, takeover
@@ -19,7 +20,7 @@ from shardwright.app.hosts.pending_settings import PendingSettings
 from shardwright.app.hosts.run_hosts import RunHosts
 from shardwright.app.job import Job
 from shardwright.app.session import NewSession
-from shardwright.errors import ShardwrightError, merged
+from shardwright.errors import ObservationError, ShardwrightError, merged
 from shardwright.model.consent import missing_consent
 from shardwright.model.disk import Disk
 from shardwright.model.drill import DrillTarget
@@ -53,6 +54,7 @@ from shardwright.platforms.hosts.control.lock_scope import folder_key
 from shardwright.platforms.hosts.control.prove_firewall import prove_firewall
 from shardwright.platforms.hosts.control.supervisor import HostsSupervisor, ObservedHost
 from shardwright.platforms.hosts.control.try_guards import try_guards
+from shardwright.platforms.hosts.control.unreachable_hosts import OneLoginTry
 from shardwright.platforms.hosts.firewall.changes import needs_closing, needs_proof
 from shardwright.platforms.hosts.firewall.wanted import needed_ports
 from shardwright.platforms.hosts.platform import HostsPlatform
@@ -99,6 +101,7 @@ SUPPLIABLE = frozenset(
     }
 )
 """Refusals of a host that the user's own steps before a deploy may remove."""
+LOGIN_SECONDS = 60.0
 FIREWALL_PROOF = "Connect through the firewalls"
 
 _NEEDED_PARTS = {
@@ -125,7 +128,7 @@ class HostSite(RunHosts):
     """See `Site`.
 
     Attributes:
-        inspections: what the run knows of each host of the spec.
+        inspections: what the run knows of each host of the spec, except those that it skips because they are down.
         platform: reaches the servers on these hosts.
         connections: the logins to the hosts.
         operations: see `FrontEnd`.
@@ -147,6 +150,7 @@ class HostSite(RunHosts):
         self.inspections = [HostInspection(host) for host in spec.hosts]
         included = [host for host in self.inspections if names is None or host.spec.name in names]
         self.connections, self.operations = connections, front_end.operations
+        connections = self._logins = OneLoginTry(connections, dict(front_end.unreachable))
         self._unsettled = front_end.unsettled
         self._left_out = [host.name for host in spec.hosts if names is not None and host.name not in names]
         self._shell = HostShell(connections, self._left_out, folder=folder_key(spec), spec=spec)
@@ -181,6 +185,30 @@ class HostSite(RunHosts):
         needed_parts = _NEEDED_PARTS.get(session.request.command, unseen_parts.DEPLOYMENT)
         super().__init__(session, HostAccess(spec, environment.blueprints, self._shell, needed_parts), included)
 
+    def down_members(self) -> Mapping[Seat, str]:
+        """See `Site.down_members`. No script may run on a host that is left out, so there its servers must tell."""
+
+        def log_in(host: HostInspection) -> None:
+            with suppress(ObservationError):  # the inspection reports it
+                self._shell.read(host.spec, ":", seconds=LOGIN_SECONDS)
+
+        run_parallel(log_in, [host for host in self.included if host.spec.name not in self._logins.reached])
+        reasons = {name: error.reason for name, error in self._logins.unreachable.items()}
+        if all(host.spec.name in reasons for host in self.included):  # the run would have nothing left to do
+            return {}
+        for name in silent_hosts(self.session, [name for name in self._left_out if name not in reasons]):
+            reasons[name] = "none of its servers answers"
+        return {seat: reasons[seat.host] for seat in self.session.environment.mode.processes if seat.host in reasons}
+
+    def _skip_down_hosts(self) -> None:
+        down = {seat.host for seat in self.session.down}
+        self.inspections = [host for host in self.inspections if host.spec.name not in down]
+        self.included = [host for host in self.included if host.spec.name not in down]
+
+    @property
+    def _is_whole(self) -> bool:
+        return not self._left_out and not self.session.down
+
     def look(self) -> None:
         """See `Site.look`."""
 
@@ -195,6 +223,7 @@ class HostSite(RunHosts):
                 compare(host, self._shell)
             return ()
 
+        self._skip_down_hosts()
         with self._same_names():
             self.on_each(look)
 
@@ -219,6 +248,7 @@ class HostSite(RunHosts):
 
     def check_each(self, *, needs_consent: bool) -> None:
         """The part of `inspect` that each host passes on its own. See `inspect_host`."""
+        self._skip_down_hosts()
         self.on_each(partial(self._check, needs_consent=needs_consent))
 
     def _check(self, host: HostInspection, *, needs_consent: bool) -> tuple[ShardwrightError, ...]:
@@ -227,6 +257,7 @@ class HostSite(RunHosts):
 
     def forecast(self) -> tuple[PlaceForecast, ...]:
         """See `Site.forecast`."""
+        self._skip_down_hosts()
         places = [*run_parallel(self._forecast, self.included)]
         own = [error for place in places for error in place.errors]
         refusals = self._with_shared_refusals(own)
@@ -447,12 +478,12 @@ class HostSite(RunHosts):
 
     def finish(self, proof: RunResult) -> None:
         """See `Site.finish`."""
-        self.finish_hosts(proof.identities, changed=proof.changed, whole=not self._left_out)
+        self.finish_hosts(proof.identities, changed=proof.changed, whole=self._is_whole)
         self.mark_data()
 
     def mark_data(self) -> None:
         """After a proof with all hosts, note in their data directories that they belong together."""
-        if self._left_out:
+        if not self._is_whole:
             return
         for failure in write_deployment_id(self.included, self._shell):
             self.session.warn(f"the next deploy tries again to mark the data as this deployment's: {failure}")

@@ -213,6 +213,10 @@ class PodSite:
         used = {*rollout.pods, *pods_with_data(self.platform.spec.name, rollout.claims)}
         return [seat for seat in declared_seats(self.platform.spec) if seat.name not in used]
 
+    def down_members(self) -> Mapping[Seat, str]:
+        """See `Site.down_members`."""
+        return {}
+
     def needs_survey(self) -> bool:
         """See `Site.needs_survey`. It asks only if no inspection is current, or to find the servers' addresses."""
         api, spec = self.platform.api, self.platform.spec

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
+from shardwright.app.down_members import offering_to_skip, skip_down_members
 from shardwright.app.health.proof import prove
 from shardwright.app.options.chosen_seats import choose
 from shardwright.app.preview import Preview
@@ -43,7 +44,7 @@ def preview_restart(session: Session) -> None:
         servers = _plan(session, context)
     if refusal := missing_consent(servers.made.hazards, context.allowed, "the restart"):
         refusal.reword(session.worded)
-    session.preview = Preview(session.mode.placement, (), servers, refusal)
+    session.preview = Preview(session.mode.placement, (), servers, refusal, down=session.down)
 
 
 def restart(session: Session) -> None:
@@ -68,6 +69,9 @@ def restart(session: Session) -> None:
 @contextmanager
 def _context(session: Session) -> Iterator[RunContext]:
     """Provide a context in which the chosen servers and Sentinels need a restart, and no others do."""
+    skip_down_members(session)
+    with offering_to_skip(session):
+        session.look()
     session.find_servers()
     with session.context() as context:
         assert context.supervisor is not None
@@ -81,7 +85,7 @@ def _context(session: Session) -> Iterator[RunContext]:
 
 def _chosen(session: Session, running: Collection[Seat]) -> tuple[Seat, ...]:
     sentinels = (seat for seat in running if seat_name(seat) != seat.name and not seat.leaving)
-    seats = (*session.environment.servers.nodes, *sentinels)
+    seats = [seat for seat in (*session.environment.servers.nodes, *sentinels) if seat not in session.down]
     return choose([seat for seat in seats if seat.host not in session.platform.left_out], session.request.servers)
 
 

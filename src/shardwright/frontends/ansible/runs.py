@@ -208,7 +208,8 @@ def _of_proof(outcome: Outcome) -> Result:
         {"code": str(f.code), "severity": f.severity.value, "subject": f.subject, "message": f.message}
         for f in proof.report.findings
     ]
-    return {"findings": findings, "nodes": {str(seat): node for seat, node in proof.identities.items()}}
+    nodes = {str(seat): node for seat, node in proof.identities.items()}
+    return {"findings": findings, "nodes": nodes, "missing": list(proof.report.missing)}
 
 
 def _preview(cluster: PlayCluster, request: Request, front_end: FrontEnd) -> tuple[Outcome, list[dict[str, str]]]:

@@ -31,6 +31,7 @@ from shardwright.frontends.pyinfra.command_line import CommandLine, spelling
 from shardwright.frontends.pyinfra.connections import PyinfraConnections
 from shardwright.frontends.pyinfra.inventory import login_errors
 from shardwright.frontends.pyinfra.nested_operations import Function, nested_operations
+from shardwright.model.hazard_kind import HazardKind
 from shardwright.model.run import Command
 from shardwright.platforms.hosts.platform import LIMITED
 from shardwright.platforms.hosts.state.host_findings import LeftOut
@@ -193,8 +194,13 @@ class Call:
             )
             try:
                 self._watch(None)
-                lost = self._lost_hosts(request, connections)
-                if lost is not None and included and _rescues_shards(request, self.environment):
+                errors = self._lost_hosts(request, connections)
+                lost = _as_one(errors)
+                if included and _may_be_down(request, self.environment, errors):
+                    hosts = [*included, *errors]
+                    is_limited = len(hosts) < len(self.members)
+                    front_end = replace(front_end, hosts=hosts if is_limited else None, unreachable=errors)
+                elif lost is not None and included and _rescues_shards(request, self.environment):
                     front_end = replace(front_end, lost_hosts=lost)
                 elif lost is not None:
                     record_refusal(self.environment, request, front_end, lost)
@@ -217,20 +223,26 @@ class Call:
         if self.line is not None:
             self.line.session, self.line.working = session, working
 
-    def _lost_hosts(self, request: Request, connections: PyinfraConnections) -> ShardwrightError | None:
-        """The reason for each host that pyinfra has lost; None if it has all. Kubernetes nodes matter only to a deploy."""
+    def _lost_hosts(self, request: Request, connections: PyinfraConnections) -> dict[str, ShardwrightError]:
+        """The reason for each host that pyinfra has lost, by name. Kubernetes nodes matter only to a deploy."""
         spec = self.environment.spec
         if spec.kubernetes is not None and request.command is not Command.DEPLOY:
-            return None
+            return {}
         hosts = [
             host for host in (spec.kubernetes.nodes if spec.kubernetes else spec.hosts) if host.name in self.members
         ]
         lost = [host for host in hosts if self.members[host.name] in self.state.failed_hosts]
-        reasons = login_errors(self.state, {host: self.members[host.name] for host in lost}, connections)
-        errors = [reasons.get(host) or _failed_before(host) for host in lost]
+        # The living members tell whether such a host is down, so the reason is not worth a second time-out.
+        tries_again = HazardKind.SKIPS_DOWN_MEMBERS not in request.allow
+        reasons = login_errors(
+            self.state, {host: self.members[host.name] for host in lost}, connections, tries_again=tries_again
+        )
+        errors = {host.name: reasons.get(host) or _failed_before(host) for host in lost}
         if spec.kubernetes is not None and not errors:
-            errors = [_node_left_out(host) for host in hosts if not self._takes_part(self.members[host.name])]
-        return merged(errors, subject="checks or changes") if errors else None
+            errors = {
+                host.name: _node_left_out(host) for host in hosts if not self._takes_part(self.members[host.name])
+            }
+        return errors
 
     @property
     def _ignores_errors(self) -> bool:
@@ -253,6 +265,7 @@ class Call:
         if self.outcome is not None and not self.failed:
             verdict = self.outcome.record.verdict if self.outcome.record is not None else "previewed"
             self.line.verdicts.append(f"{self.environment.spec.name}: {verdict}")
+            self.line.down |= {self.members[seat.host] for seat in self.outcome.down if seat.host in self.members}
         if self._ignores_errors:
             return 0
         if self.error is not None:
@@ -262,7 +275,7 @@ class Call:
     def _run_without_hosts(self) -> None:
         """Find the error of a call that pyinfra never reached, because hosts had failed before."""
         with closing(PyinfraConnections(self.members, {})) as connections:
-            self.error = self._lost_hosts(self.request, connections)
+            self.error = _as_one(self._lost_hosts(self.request, connections))
         if self.error is not None:
             record_refusal(self.environment, self.request, FrontEnd(wording=spelling()), self.error)
 
@@ -290,6 +303,16 @@ def _fail(state: State, host: Host) -> bool:  # noqa: ARG001 - these names make 
 
 def _succeed(state: State, host: Host) -> bool:  # noqa: ARG001 - see `_fail`
     return True
+
+
+def _as_one(errors: Mapping[str, ShardwrightError]) -> ShardwrightError | None:
+    return merged(errors.values(), subject="checks or changes") if errors else None
+
+
+def _may_be_down(request: Request, environment: Environment, errors: Mapping[str, ShardwrightError]) -> bool:
+    """Whether the run itself decides about the hosts that pyinfra has lost: it may be able to skip them."""
+    can_skip = _rescues_shards(request, environment) or request.command is Command.RESTART
+    return can_skip and {error.code for error in errors.values()} == {"host-unreachable"}
 
 
 def _rescues_shards(request: Request, environment: Environment) -> bool:

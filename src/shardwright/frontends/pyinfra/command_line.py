@@ -19,7 +19,7 @@ from typing import ClassVar, NoReturn, TextIO
 
 import gevent
 import pyinfra
-from pyinfra.api import Inventory, State
+from pyinfra.api import Host, Inventory, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_state
 
@@ -56,6 +56,7 @@ class CommandLine:
         calls: how many calls the scripts have made. Each counts once for all hosts.
         failed: whether shardwright has made pyinfra fail, which then has nothing to add.
         verdicts: the verdict of each call that has ended well, such as ``cache: proved``.
+        down: the hosts that calls have skipped with the consent of the user. They do not fail the run.
         aborted: whether an exception or a signal has ended pyinfra.
     """
 
@@ -70,6 +71,7 @@ class CommandLine:
     calls: int = 0
     failed: bool = False
     verdicts: list[str] = field(default_factory=list)
+    down: set[Host] = field(default_factory=set)
     aborted: bool = False
     _signal: signal.Signals | None = None
     _ending: bool = False
@@ -161,6 +163,10 @@ class CommandLine:
         if self._signal is not None:
             show_error(interrupted(self._signal.name), sys.stderr)
             return
+        # pyinfra exits with 1 for each host that it could not log in to.
+        only_down = bool(self.state.failed_hosts) and self.state.failed_hosts <= self.down
+        if only_down and not code and not self.failed and internals.is_regular_exit(pending):
+            raise SystemExit(0)
         if unanswered and not code:
             text = "pyinfra has asked whether to go on, but there is no terminal to answer"
             code = _shown(PlanError("option-refused", text, hint="use -y to run, or --dry to preview"))

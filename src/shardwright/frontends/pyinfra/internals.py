@@ -120,6 +120,14 @@ def is_unanswered_prompt(error: BaseException) -> bool:
     return any(frame.f_code.co_name == "_do_confirm" for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
+def is_regular_exit(error: BaseException | None) -> bool:
+    """Whether the program pyinfra has come to its end. A deploy script may raise `SystemExit`, too."""
+    if not isinstance(error, SystemExit):
+        return False
+    *_, (frame, _line) = traceback.walk_tb(error.__traceback__)
+    return frame.f_globals is vars(sys.modules["pyinfra_cli.cli"])
+
+
 def set_detected_change(operation: OperationMeta, *, changes: bool) -> None:
     """Correct what pyinfra's table and JSON say about an operation that has not run yet."""
     operation._maybe_is_change = changes

@@ -40,7 +40,7 @@ from shardwright.model.run import Command
 from shardwright.parallel import run_parallel
 from shardwright.platforms.hosts.control.host_shell import HostShell
 from shardwright.platforms.hosts.control.ssh_connections import SshConnections
-from shardwright.platforms.hosts.login_errors import failed_login
+from shardwright.platforms.hosts.login_errors import failed_login, login_error
 from shardwright.spec.local_files.file_access import absence, is_readable_file
 from shardwright.spec.model import HostSpec
 
@@ -169,7 +169,7 @@ def default_cluster(state: State, inventory_path: str | None) -> tuple[Environme
 
 
 def login_errors(
-    state: State, hosts: Mapping[HostSpec, Host], connections: PyinfraConnections
+    state: State, hosts: Mapping[HostSpec, Host], connections: PyinfraConnections, *, tries_again: bool
 ) -> dict[HostSpec, ShardwrightError]:
     """Why pyinfra could not log in to these hosts. Without `load_inventory`, only a second try can tell."""
     known = _LOADED[state].failures if state in _LOADED else {}
@@ -177,6 +177,8 @@ def login_errors(
     def reason(spec: HostSpec) -> ShardwrightError | None:
         if hosts[spec] in known:
             return failed_login(spec, known[hosts[spec]])
+        if not tries_again:
+            return login_error(spec, "pyinfra could not log in; its reason is above")
         try:
             HostShell(connections).read(spec, "true", seconds=30)
         except ShardwrightError as error:

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from shardwright.model.seat import Seat
+from shardwright.modes.cluster.living_members import living_topology
 from shardwright.modes.cluster.observation import Role
 from shardwright.modes.cluster.state import ClusterState, NodeState
 from shardwright.modes.cluster.survivors import after_promotions
@@ -36,8 +37,14 @@ def keep_observed_shards(topology: Topology, state: ClusterState) -> Topology:
 
     Each primary with slots keeps a shard. If there are more such primaries than shards, those with the most slots keep
     one. The others become members or spares and are drained. A shard without a primary gets an idle node, if there is
-    one. If the platform has fixed the shards, the topology does not change.
+    one. If the platform has fixed the shards, the topology does not change. While members are down, see
+    `living_topology`.
     """
+    fitted = _fitted(topology, state)
+    return living_topology(fitted, state) if topology.down else fitted
+
+
+def _fitted(topology: Topology, state: ClusterState) -> Topology:
     if any(seat.shard for seat in topology.nodes):
         return topology
     state = after_promotions(state)

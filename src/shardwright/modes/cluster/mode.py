@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from shardwright.model.placement import Placement
     from shardwright.modes.cluster.control.run import PlanPreview, RunResult
     from shardwright.modes.mode import DrillOrder, Maintenance
+    from shardwright.modes.replication.down_members import Obstacle
     from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
     from shardwright.modes.replication.vanished_hosts import Vanished
     from shardwright.modes.run_context import RunContext
@@ -82,8 +83,14 @@ class ClusterMode:
         return self
 
     def _reached(self, context: RunContext) -> Topology:
-        """The topology, with a note of the hosts whose files this run does not write."""
-        return self.topology.leaving_out(context.left_out)
+        """The topology, with a note of the hosts whose files this run does not write, and of the members that it skips."""
+        return replace(self.topology.leaving_out(context.left_out), down=context.down)
+
+    def obstacle_without(self, context: RunContext) -> Obstacle | None:
+        """See `Mode.obstacle_without`."""
+        from shardwright.modes.cluster.control.outages.down_members import obstacle_without
+
+        return obstacle_without(self._reached(context), context)
 
     def preview_plan(self, context: RunContext) -> PlanPreview:
         """See `Mode.preview_plan`."""
@@ -189,7 +196,7 @@ class ClusterMode:
         """See `Mode.await_ready`."""
         from shardwright.modes.cluster.control.run import await_ready
 
-        await_ready(self.topology, context)
+        await_ready(self._reached(context), context)
 
     def spread_primaries(self, context: RunContext) -> None:
         """See `Mode.spread_primaries`."""

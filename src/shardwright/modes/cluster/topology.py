@@ -48,6 +48,7 @@ class Topology:
         even_primaries: spread the primaries evenly over failure domains in this run. Later runs do not keep it up.
         moves_replicas: let replicas change their shards in this run, so that each shard is in two zones.
         left_out: seats whose configuration files this run does not write. They keep their settings.
+        down: seats that this run goes on without. Nobody asks them, and a fitted topology has them nowhere else.
         modules: the modules of every server.
         defaults: see `sized_defaults`.
         bundled: whether the engine is the one that comes with shardwright.
@@ -73,6 +74,7 @@ class Topology:
     bundled: bool = False
     defaults: tuple[tuple[str, str], ...] = ()
     moves_replicas: bool = False
+    down: frozenset[Seat] = frozenset()
 
     def leaving_out(self, hosts: Collection[str]) -> Topology:
         """The topology for a run that writes no files on these hosts."""
@@ -87,6 +89,11 @@ class Topology:
     def nodes(self) -> tuple[Seat, ...]:
         """All members of shards, shard by shard. In each shard, the preferred primary comes first."""
         return tuple(self.iter_nodes())
+
+    @property
+    def living(self) -> tuple[Seat, ...]:
+        """All nodes and spares, except those that are `down`."""
+        return tuple(seat for seat in (*self.nodes, *self.spares) if seat not in self.down)
 
     def iter_nodes(self) -> Iterator[Seat]:
         """Iterate over `nodes`."""

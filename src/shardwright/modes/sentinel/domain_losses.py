@@ -33,23 +33,19 @@ def _zone_loss(topology: Topology, zone: str, *, is_fatal: bool) -> ZoneLoss:
     """Assumes the worst: that the primary is in this zone."""
     if all(seat.zone == zone for seat in topology.nodes):
         return ZoneLoss.LOSES_SHARD
-    if sum(seat.zone != zone for seat in topology.sentinels) < _votes_needed(topology):
+    if sum(seat.zone != zone for seat in topology.sentinels) < topology.votes_needed:
         return ZoneLoss.NEEDS_PROMOTION
     return ZoneLoss.STOPS_WRITES if is_fatal else ZoneLoss.SURVIVED
-
-
-def _votes_needed(topology: Topology) -> int:
-    return max(int(topology.quorum), len(topology.sentinels) // 2 + 1)
 
 
 def fatal_loss(topology: Topology, label: Label, domain: str) -> str:
     """Why the deployment would not survive the loss of the domain; empty if it would."""
     servers = sum(label(seat) != domain for seat in topology.nodes)
     sentinels = sum(label(seat) != domain for seat in topology.sentinels)
-    everyone = len(topology.sentinels)
+    everyone = topology.voters
     if not servers:
         return "all servers run there" if sentinels else "everything runs there"
-    needed = _votes_needed(topology)
+    needed = topology.votes_needed
     if sentinels < needed:
         return f"a failover needs {needed} of {everyone} Sentinels, and {sentinels} would be left"
     if servers - 1 < (least := replicas_to_write(dict(topology.settings))):

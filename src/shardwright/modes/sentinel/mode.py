@@ -22,6 +22,7 @@ from shardwright.modes.replication.stale_plan import refuse_stale_plan
 from shardwright.modes.replication.zones import primary_zone
 from shardwright.modes.sentinel.control.observe import observe
 from shardwright.modes.sentinel.domain_losses import domain_losses
+from shardwright.modes.sentinel.living_members import living_topology, obstacle
 from shardwright.modes.sentinel.processes import processes
 from shardwright.modes.sentinel.sentinel_users import sentinel_security
 from shardwright.modes.sentinel.topology import SENTINEL, Topology, place
@@ -33,6 +34,7 @@ from shardwright.spec.model import ClusterSpec
 
 if TYPE_CHECKING:
     from shardwright.modes.mode import DrillOrder, Maintenance
+    from shardwright.modes.replication.down_members import Obstacle
     from shardwright.modes.replication.survey import ReadDisks, ShardSurvey
     from shardwright.modes.replication.vanished_hosts import Vanished
     from shardwright.modes.run_context import RunContext
@@ -93,8 +95,17 @@ class SentinelMode:
         return replace(self, topology=replace(self.topology, asked_primary=found[0]))
 
     def _reached(self, context: RunContext) -> Topology:
-        """The topology, with the hosts marked that this run does not change."""
-        return self.topology.leaving_out(context.left_out)
+        """The topology, with the hosts marked that this run does not change, and without the members that it skips."""
+        return living_topology(self.topology.leaving_out(context.left_out), context.down)
+
+    def obstacle_without(self, context: RunContext) -> Obstacle | None:
+        """See `Mode.obstacle_without`."""
+        from shardwright.modes.sentinel.control.sentinel_passwords import forecast
+
+        topology = self._reached(context)
+        transport = forecast(topology, context).context.transport
+        # With `down`, the state would not show what the Sentinels think of those members.
+        return obstacle(topology, observe(replace(topology, down=frozenset()), transport))
 
     def preview_plan(self, context: RunContext) -> PlanPreview:
         """See `Mode.preview_plan`."""
@@ -195,7 +206,7 @@ class SentinelMode:
         """See `Mode.await_ready`."""
         from shardwright.modes.sentinel.control.run import await_ready
 
-        await_ready(self.topology, context)
+        await_ready(self._reached(context), context)
 
     def spread_primaries(self, context: RunContext) -> None:
         """See `Mode.spread_primaries`."""

@@ -32,15 +32,16 @@ def rolling_restart(topology: Topology, state: State, primary: Seat) -> tuple[tu
     todo = [seat for seat in topology.nodes if seat in state.outdated]
     for seat in todo:
         require_upgrade_path(topology, seat, state.servers[seat])
-    if todo and topology.standalone:
-        return (_restart(topology, primary, state),), tuple(restart_hazards(topology, primary, state))
+    phases = [_restart(topology, seat, state) for seat in topology.sentinels if seat in state.outdated]
+    # The server is standalone, or all its replicas are down.
+    if todo and topology.nodes == (primary,):
+        return (*phases, _restart(topology, primary, state)), tuple(restart_hazards(topology, primary, state))
     if todo and state.servers[primary].keys:
         require_sync_memory(primary, state.servers[primary].memory, state.memory.get(primary, 0))
     first: tuple[Phase, ...] = ()
     if primary.leaving:  # restarted proxies may know only the servers that stay
         heir = next_primary(topology, state, primary)
         first, primary = switchover_phases(topology, state, primary, heir), heir
-    phases = [_restart(topology, seat, state) for seat in topology.sentinels if seat in state.outdated]
     stays = keeps_its_role(topology, state, primary)
     hands_over = primary in todo and not stays
     leading = next_primary(topology, state, primary, todo) if hands_over else primary

@@ -66,6 +66,8 @@ class Topology:
         spares: the servers of hosts that are leaving.
         modules: the modules of every server.
         left_out: servers whose files this run does not write. They keep their current settings.
+        down: servers, Sentinels and proxies that this run goes on without. They are in no other field.
+        down_sentinels: how many of them are Sentinels. They still count in votes.
         asked_primary: the server that the user wants as the primary after this run; None to keep the current one.
         inventory_addresses: the addresses of all servers, if an inventory gave the hosts; otherwise None.
         marked_sentinels: whether the inventory says which hosts get a Sentinel.
@@ -96,6 +98,8 @@ class Topology:
     serverless: tuple[Seat, ...] = ()
     bundled: bool = False
     defaults: tuple[tuple[str, str], ...] = ()
+    down: frozenset[Seat] = frozenset()
+    down_sentinels: int = 0
 
     @property
     def sharded(self) -> bool:
@@ -127,6 +131,16 @@ class Topology:
         """The Sentinels that stay, and one on each seat that leaves: any of these may have had one."""
         leaving = (*self.spares, *(seat for seat in self.serverless if seat.leaving))
         return (*self.sentinels, *(beside(seat, SENTINEL) for seat in leaving))
+
+    @property
+    def voters(self) -> int:
+        """The number of Sentinels, including those that are down."""
+        return len(self.sentinels) + self.down_sentinels
+
+    @property
+    def votes_needed(self) -> int:
+        """How many Sentinels a failover needs: the quorum, and a majority."""
+        return max(int(self.quorum), self.voters // 2 + 1)
 
     @property
     def quorum(self) -> str:

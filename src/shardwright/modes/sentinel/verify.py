@@ -15,6 +15,7 @@ from shardwright.model.report import Finding, MemberRow, Report, Severity, Shard
 from shardwright.model.seat import Seat
 from shardwright.model.slots import SlotSet
 from shardwright.model.wording import count
+from shardwright.modes.replication.down_members import missing_names
 from shardwright.modes.replication.resync_loop import link_hint, loop_findings
 from shardwright.modes.replication.silence_remedies import remedy
 from shardwright.modes.replication.unsaved_copies import unsaved_findings
@@ -56,6 +57,7 @@ def verify(topology: Topology, state: State, extra_findings: Iterable[Finding] =
         rows,
         sentinels=len(state.sentinels),
         standalone=topology.standalone,
+        missing=missing_names(topology.down, state.silences.values()),
     )
 
 
@@ -214,9 +216,9 @@ def _sites(topology: Topology, state: State) -> Iterator[Finding]:
     if state.primary is not None:
         yield from outside_findings(zone, topology.primary_name, state.primary, topology.nodes)
     ((fullest, most),) = Counter(seat.zone for seat in topology.sentinels).most_common(1)
-    if 2 * most > len(topology.sentinels):
+    if 2 * most > topology.voters:
         text = (
-            f"{most} of {len(topology.sentinels)} Sentinels are in zone {fullest}: no failover is possible without that "
+            f"{most} of {topology.voters} Sentinels are in zone {fullest}: no failover is possible without that "
             "zone, and if it is cut off, it elects a primary of its own"
         )
         hint = f"run a Sentinel at a third site, on a host with  instances: 0; see {TWO_SITES}"

@@ -80,7 +80,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 verdict:
-  description: C(proved), C(not-proved) or C(done).
+  description: C(proved), C(partial), C(not-proved) or C(done).
   returned: when not in check mode
   type: str
 steps:
@@ -97,6 +97,10 @@ stdout_lines:
   type: list
 findings:
   description: What was verified, each with code, severity, subject and message.
+  returned: after a verification
+  type: list
+missing:
+  description: The members that are down, and behind.
   returned: after a verification
   type: list
 hazards:

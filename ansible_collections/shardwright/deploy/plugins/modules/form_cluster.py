@@ -46,7 +46,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 verdict:
-  description: C(proved) or C(not-proved).
+  description: C(proved), C(partial) or C(not-proved).
   returned: when not in check mode
   type: str
 steps:

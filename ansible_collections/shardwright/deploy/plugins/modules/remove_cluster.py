@@ -45,7 +45,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 verdict:
-  description: C(proved), C(not-proved) or C(done).
+  description: C(proved), C(partial), C(not-proved) or C(done).
   returned: when not in check mode
   type: str
 steps:

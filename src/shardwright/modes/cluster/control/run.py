@@ -244,8 +244,8 @@ def _admit(topology: Topology, context: RunContext, saved_plan: SavedPlan | None
 
 
 def _all_seats(topology: Topology) -> list[Seat]:
-    """All servers that `cluster.yml` names. Spares get the same password, so that they can be used later."""
-    return [*topology.nodes, *topology.spares]
+    """All living servers of `cluster.yml`. Spares get the same password, so that they can be used later."""
+    return [*topology.living]
 
 
 def _logins(topology: Topology, context: RunContext) -> list[Finding]:

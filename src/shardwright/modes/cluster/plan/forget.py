@@ -17,6 +17,8 @@ from shardwright.modes.cluster.topology import Topology
 
 def forget_phase(topology: Topology, state: ClusterState) -> Phase | None:
     """Make all nodes forget dead nodes that they list, and spares that an earlier phase has reset."""
+    if topology.down:  # a forgotten member could not come back by itself
+        return None
     staying = list(topology.nodes)
     gone = {(e, stranger.id) for stranger in state.strangers if is_gone(state, stranger) for e in stranger.known_by}
     gone |= {(e, spare.id) for spare in spare_members(topology, state) for e in staying}

@@ -14,6 +14,7 @@ from shardwright.model.slots import ALL_SLOTS
 from shardwright.model.wording import count
 from shardwright.modes.cluster.domain_losses import owners_gone, votes_missing
 from shardwright.modes.cluster.foreign_members import parting_hint, who_owns_slots
+from shardwright.modes.cluster.living_members import obstacle
 from shardwright.modes.cluster.observation import Health
 from shardwright.modes.cluster.plan.announced_addresses import rivals_phase
 from shardwright.modes.cluster.plan.open_slots import stranded_keys
@@ -44,6 +45,7 @@ def refuse_unsafe_state(topology: Topology, state: ClusterState) -> None:
             ``slot-owner-missing``, ``nodes-disagree``.
     """
     _silent(topology, state)
+    _changed_outage(topology, state)
     _duplicates(state)
     _live_strangers(state)
     _two_clusters(topology, state)
@@ -160,6 +162,13 @@ def _silent(topology: Topology, state: ClusterState) -> None:
         + (f"; at least {few} of the primaries must come back (shardwright explain majority-lost)" if few else ""),
         unreached=unreached(map(silences.get, missing)),
     )
+
+
+def _changed_outage(topology: Topology, state: ClusterState) -> None:
+    """A skipped member may come back during the run, or a primary may fail."""
+    if topology.down and (change := obstacle(topology, state)):
+        text = f"this run skips members that were down at its start, but now {change.reason}"
+        raise ObservationError("nodes-silent", text, hint="run the same command again")
 
 
 def _bracketed(words: Sequence[str]) -> str:

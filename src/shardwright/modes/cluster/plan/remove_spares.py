@@ -17,7 +17,7 @@ from shardwright.modes.cluster.topology import Topology
 def remove_spares_phase(topology: Topology, state: ClusterState) -> tuple[Phase | None, tuple[Hazard, ...]]:
     """Reset the spares that are in the cluster, with a hazard for each that has keys of slots that it does not own."""
     members = spare_members(topology, state)
-    if not members:
+    if not members or topology.down:
         return None, ()
     steps = tuple(Reset(node.seat, _keys(node)) for node in members)
     hazards = tuple(

@@ -5,7 +5,7 @@ agree on the slot owners, because a slot must not move while two nodes disagree 
 
 Small differences are ignored: they do no harm, and each moved slot costs every client a redirection. Slots move only if
 a shard differs from its quota by more than `TOLERANCE`, owns no slots, or must be drained. Then all shards get their
-exact quotas at once.
+exact quotas at once. No slots move while members are down.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def reshard_phase(
     owned = _owned(state, assignment, arriving)
     quotas = {assignment.primary_of(shard): shard.quota for shard in topology.shards}
     order = [*quotas, *sorted(e for e, slots in owned.items() if slots and e not in quotas)]
-    if not _worth_it(owned, quotas):
+    if topology.down or not _worth_it(owned, quotas):
         return None, ()
     found = plan_moves(order, owned, quotas)
     evictions = dict(eviction_hazards(found, topology, state))

@@ -33,7 +33,7 @@ def vanished_hazards(topology: Topology, state: ClusterState) -> tuple[Hazard, .
         PlanError: ``host-vanished``: such a node runs.
     """
     nodes = vanished_nodes(topology, state)
-    if not nodes:
+    if not nodes or topology.down:  # then the run forgets no node
         return ()
     refuse_running([*nodes.values()])
     lost = {owner.id: owner.slots for owner in lost_owners(state)}

@@ -21,6 +21,7 @@ from shardwright.modes.cluster.verify.membership import membership
 from shardwright.modes.cluster.verify.memory import memory
 from shardwright.modes.cluster.verify.ownership import lost_shards, ownership
 from shardwright.modes.cluster.verify.survival import survival
+from shardwright.modes.replication.down_members import missing_names
 from shardwright.modes.replication.unsaved_copies import unsaved_findings
 from shardwright.modes.settings.capacity_findings import client_limits
 from shardwright.modes.settings.running_servers import failing_disks, running
@@ -65,4 +66,5 @@ def verify(topology: Topology, state: ClusterState, extra_findings: Iterable[Fin
         shard_rows(topology, state),
         elsewhere=slots_elsewhere(topology, state),
         spares=spare_rows(topology, state),
+        missing=missing_names(topology.down, state.silences.values()),
     )

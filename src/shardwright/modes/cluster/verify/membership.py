@@ -84,6 +84,8 @@ def _duplicates(state: ClusterState) -> Iterator[Finding]:
 def _strangers(topology: Topology, state: ClusterState) -> Iterator[Finding]:
     silent = {(silence.address, silence.port) for silence in state.silences.values()}
     strangers = [stranger for stranger in state.strangers if (stranger.address, stranger.port) not in silent]
+    if topology.down:  # the report names them as missing
+        strangers = [stranger for stranger in strangers if stranger.slots]
     running = [stranger for stranger in strangers if not stranger.dead]
     hint = parting_hint(running)
     if len(running) > 1:

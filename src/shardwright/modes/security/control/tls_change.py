@@ -79,6 +79,11 @@ class TlsChange:
         refuse_unknown_settings(changes)
         return tls_phases(changes)
 
+    def begins_switch(self, seats: Iterable[Seat]) -> bool:
+        """Whether the encryption of links is to be turned on or off, and no server has done that yet."""
+        changes = self._changes(seats)
+        return bool(changes) and all(change.encrypts or change.decrypts for change in changes)
+
     def hazards(self, seats: Iterable[Seat]) -> tuple[Hazard, ...]:
         """The hazards of these phases."""
         changes = self._changes(seats)

@@ -91,8 +91,7 @@ class SentinelMaintenance:
         refuse_module_removal(topology, views, self._context.transport)
         if topology.standalone:
             return []
-        total = len(topology.sentinels)
-        needed = max(int(topology.quorum), total // 2 + 1)
+        total, needed = topology.voters, topology.votes_needed
         hazards = []
         for host in hosts:
             left = sum(seat.host != host for seat in topology.sentinels)

@@ -9,6 +9,7 @@ from shardwright.errors import ObservationError
 from shardwright.model.seat import Seat
 from shardwright.model.wire import Silence
 from shardwright.modes.sentinel.leaving import without_departed
+from shardwright.modes.sentinel.living_members import living_state
 from shardwright.modes.sentinel.parsing import (
     COUNT_WATCHERS,
     LIST_USERS,
@@ -70,7 +71,8 @@ def observe(topology: Topology, transport: Transport, settings: Sequence[str] = 
                 views[seat] = replace(parse_server(at, answer[:-1]), modules=read_modules(answer[-1]), banned=banned)
         except (Unreadable, ObservationError) as error:
             silences[seat] = Silence(seat, silence_reason(str(error)), printable(str(error)))
-    return without_departed(topology, State(views, watching, silences, standalone=topology.standalone))
+    state = without_departed(topology, State(views, watching, silences, standalone=topology.standalone))
+    return living_state(state) if topology.down else state
 
 
 def with_clients(topology: Topology, state: State, transport: Transport) -> State:

@@ -123,10 +123,12 @@ class HostsSupervisor:
             return error.message
 
 
-def observe_hosts(spec: ClusterSpec, blueprints: HostBlueprints, shell: Shell) -> Looks:
+def observe_hosts(
+    spec: ClusterSpec, blueprints: HostBlueprints, shell: Shell, down: Callable[[], Collection[Seat]] = tuple
+) -> Looks:
     """A function that inspects all hosts of the spec in parallel at its first call, and then returns the same states.
 
-    It raises an `ObservationError` that names every host that could not be inspected.
+    It raises an `ObservationError` that names every host that could not be inspected, unless members there are `down`.
     """
 
     def look(host: HostSpec) -> ObservedHost | ObservationError:
@@ -146,7 +148,9 @@ def observe_hosts(spec: ClusterSpec, blueprints: HostBlueprints, shell: Shell) -
     @cache
     def looks() -> tuple[ObservedHost, ...]:
         found = run_parallel(look, spec.hosts)
-        if errors := [error for error in found if isinstance(error, ObservationError)]:
+        excused = {seat.host for seat in down()}
+        needed = [result for host, result in zip(spec.hosts, found, strict=True) if host.name not in excused]
+        if errors := [error for error in needed if isinstance(error, ObservationError)]:
             raise merged(errors)
         return tuple(seen for seen in found if isinstance(seen, ObservedHost))
 

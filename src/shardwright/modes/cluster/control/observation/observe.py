@@ -64,8 +64,7 @@ TIMEOUT = 5.0
 def read_state(topology: Topology, transport: Transport, *, timeout: float = TIMEOUT) -> ClusterState:
     """Read the state of all nodes of `topology`, and of its spares that are in the cluster."""
     names = [name for name, _ in (*topology.live, *topology.settings)]
-    seats = (*topology.nodes, *topology.spares)
-    seen = observe(transport, seats, [*dict.fromkeys([*names, *ALWAYS])], timeout=timeout)
+    seen = observe(transport, topology.living, [*dict.fromkeys([*names, *ALWAYS])], timeout=timeout)
     loads = loads_with_clients(seen.views, dict(topology.settings), transport, timeout)
     views = {seat: replace(view, load=loads[seat]) if seat in loads else view for seat, view in seen.views.items()}
     return merge_views(Observation(views, seen.silences), topology.spares)
