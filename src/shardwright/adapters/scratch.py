@@ -18,6 +18,8 @@ FALLBACK = "/tmp"  # noqa: S108 - only for directories with random names
 """For a path that must be short."""
 _PREFIX = "shardwright-"
 _LOCK = ".shardwright-scratch"
+_LIFTED = ".shardwright-lifted"
+"""A link to the folder that `lift` moved out."""
 
 
 class ScratchDirectory:
@@ -41,6 +43,13 @@ class ScratchDirectory:
     def __exit__(self, *_: object) -> None:
         """Delete the directory."""
         self.cleanup()
+
+    def lift(self, folder: Path) -> Path:
+        """Move one folder out, beside this directory, and return its path. It is still deleted with this directory."""
+        link, target = self.path / _LIFTED, self.path.parent / folder.name
+        target.mkdir(mode=0o700)  # fails if the name is somebody else's
+        link.symlink_to(f"../{folder.name}")
+        return folder.rename(target)
 
     def cleanup(self) -> None:
         """Delete the directory."""
@@ -71,6 +80,10 @@ def _delete_unless_locked(directory: Path) -> None:
 
 def _empty(directory: Path) -> None:
     """The lock's file goes last: if this is interrupted, the next run still knows the directory."""
+    with suppress(FileNotFoundError):
+        lifted = directory.parent / (directory / _LIFTED).readlink().name
+        if lifted.lstat().st_uid == os.geteuid():
+            shutil.rmtree(lifted)
     for entry in directory.iterdir():
         if entry.is_dir() and not entry.is_symlink():
             shutil.rmtree(entry)

@@ -245,7 +245,7 @@ def test_the_throw_away_server_ends_with_the_command_that_is_killed(folder: Path
         wait_for(lambda: answers(path), "it has started")
         process.kill()
     wait_for(lambda: not answers(path), "it has ended")
-    shutil.rmtree(Path(path).parent)
+    shutil.rmtree(Path(path).parent, ignore_errors=True)  # any other run may have deleted it
 
 
 def answers(path: str) -> bool:

@@ -12,7 +12,9 @@ from shardwright.adapters.scratch import ScratchDirectory, delete_abandoned
 HOLDER = """
 import sys
 from shardwright.adapters.scratch import ScratchDirectory
-with ScratchDirectory(sys.argv[1]) as directory:
+with (scratch := ScratchDirectory(sys.argv[1])) as directory:
+    (directory / "lifted").mkdir()
+    scratch.lift(directory / "lifted")
     (directory / "set").mkdir()
     (directory / "set/shard-1.rdb").write_text("REDIS")
     print(directory, flush=True)
@@ -51,3 +53,12 @@ def test_a_similar_name_or_a_link_is_left_alone(tmp_path):
     before = sorted(tmp_path.rglob("*"))
     delete_abandoned()
     assert sorted(tmp_path.rglob("*")) == before
+
+
+def test_a_lifted_folder_takes_nobody_elses_place(tmp_path):
+    (tmp_path / "set").mkdir()
+    with (scratch := ScratchDirectory()) as directory:
+        (directory / "set").mkdir()
+        with pytest.raises(FileExistsError):
+            scratch.lift(directory / "set")
+    assert [*tmp_path.iterdir()] == [tmp_path / "set"]

@@ -34,7 +34,7 @@ from shardwright.backups.control.ask_servers import (
     read_loads,
     read_module_data,
 )
-from shardwright.backups.control.backup_directory import NOT_WRITTEN, create_set, interrupted_set
+from shardwright.backups.control.backup_directory import NOT_WRITTEN, create_set, interrupted_set, writing
 from shardwright.backups.control.set_writer import SetWriter
 from shardwright.backups.manifest import SPEC, USERS
 from shardwright.backups.sources import Fork, copy_step, still_valid
@@ -114,9 +114,20 @@ def save_set(session: Session, context: RunContext, sources: Sources, place: Pla
     Raises:
         ShardwrightError: a server refused, slots kept moving, or a file can't be written.
     """
+    if isinstance(place, Path):
+        return _save_in(place, session, context, sources, place)
+    scratch = ScratchDirectory()
+    folder, backup = _save_in(session.resources.enter_context(scratch), session, context, sources, place)
+    # `restic forget` groups snapshots by the folder's parent, so that must be the same in each run.
+    with writing(folder):
+        return scratch.lift(folder), backup
+
+
+def _save_in(
+    directory: Path, session: Session, context: RunContext, sources: Sources, place: Place
+) -> tuple[Path, BackupSet]:
     request, owner = session.request, owner_of(session.environment, session.platform)
     name = owner.set_name(run_metadata.now().strftime(TIME_FORMAT))
-    directory = place if isinstance(place, Path) else session.resources.enter_context(ScratchDirectory())
     resumed = interrupted_set(directory, owner) if request.resume else None
     folder = resumed or create_set(directory, name, shared=bool(request.group))
     writer = SetWriter(folder, request.recipients, request.signing_key, request.group)
