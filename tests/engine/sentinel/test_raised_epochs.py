@@ -1,6 +1,7 @@
 """Each engine lets the survivors of a split get well ahead of the silent nodes."""
 
 import re
+import signal
 
 import pytest
 from tests.kit.engines.releases import each_release, releases
@@ -33,6 +34,23 @@ def test_all_new_primaries_are_as_far_ahead_as_the_run_says(tmp_path, binary):
         for n in survivors:
             made.servers[n].kill()
             assert saved_epoch(made.servers[n]) - before >= lead
+
+
+def test_a_promotion_needs_no_votes_of_primaries_that_only_seemed_alive(tmp_path):
+    """A node calls its link to a silent peer connected, until the node timeout has passed."""
+    with lab(tmp_path) as made:
+        made.deploy()
+        _, *lost = made.topology.shards
+        heir = lost[0].members[1]
+        frozen = [server for server in made.servers if server.seat in (shard.primary for shard in lost)]
+        try:
+            for server in frozen:
+                server.process.send_signal(signal.SIGSTOP)
+            ClusterMode(None, made.topology).promote(made.context(), heir, deposes=False)
+        finally:
+            for server in frozen:
+                server.kill()
+        assert made[[server.seat for server in made.servers].index(heir)].info()["role"] == "master"
 
 
 def saved_epoch(server):

@@ -32,22 +32,30 @@ def promote(topology: Topology, context: RunContext, seat: Seat, *, deposes: boo
     if primary is not None and not deposes:
         return
     former = next((owner for owner in state.strangers if owner.id == node.primary_id), None)
-    voted = former is not None and bool(former.slots) and has_votes(state)
-    phase = Phase("promote a replica", (Promote(seat, voted=voted),), Until.PROMOTED, failover_limit(topology))
-    with context.frame.running(phase, str(seat), stepwise=True) as progress:
-        _ask_until_promoted(seat, phase, state, context, progress)
+    may_vote = former is not None and bool(former.slots) and has_votes(state)
+    for voted in (True, False) if may_vote else (False,):
+        step = Promote(seat, voted=voted)
+        phase = Phase("promote a replica", (step,), Until.PROMOTED, failover_limit(topology))
+        with context.frame.running(phase, str(seat), stepwise=True) as progress:
+            if _ask_until_promoted(step, phase, state, context, progress):
+                return
 
 
 def _ask_until_promoted(
-    seat: Seat, phase: Phase, before: ClusterState, context: RunContext, progress: PhaseProgress
-) -> None:
-    """Send the phase's step, and repeat it after `AGAIN` seconds: an election can fail."""
+    step: Promote, phase: Phase, before: ClusterState, context: RunContext, progress: PhaseProgress
+) -> bool:
+    """Send the step, and repeat it after `AGAIN` seconds: an election can fail. Returns False if the voters are gone."""
     sender, clock = PhaseSender(phase, before, context), context.clock
     asked = None
     for waited in Wait(clock, phase.limit, 0.1):
-        lack = _lack(seat, before, _state_of_answering(before, context))
+        state = _state_of_answering(before, context)
+        lack = _lack(step.node, before, state)
         if not lack:
-            return
+            return True
+        # The link to a dead primary can read "connected" until the node timeout has passed, so it counted as a voter.
+        if step.voted and not state.silences and not has_votes(state):
+            progress.result = "too few primaries can vote"
+            return False
         is_due = asked is None or clock.now() - asked > AGAIN
         # No look follows the last one, so that one asks for nothing.
         if is_due and waited < phase.limit:
