@@ -123,7 +123,7 @@ def migrate(
     room = min(WINDOW_BYTES, pace.share(WINDOW_SECONDS, len(by_source)))
     lanes = []
     for source, moves in by_source.items():
-        width = _window_width(nodes[source], room)
+        width = _window_width(nodes[source], room) if source in nodes else WINDOW
         lanes.append(_Lane(moves, tuple(primaries), transport, login, BatchSize(most), new, source in far, width))
     total = sum(len(step.slots) for moves in by_source.values() for step in moves)
     watch = ReplicationWatch(transport, clock, progress)
