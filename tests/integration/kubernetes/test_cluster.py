@@ -219,7 +219,8 @@ def test_a_killed_primary_loses_no_confirmed_write(pods: Pods) -> None:
         key = next(f"kept{n}" for n in range(100_000) if client.keyslot(f"kept{n}") == 0)
         client.set(key, "1")
         primary = client.nodes_manager.get_node_from_slot(0)
-        assert client.execute_command("WAIT", 1, 5000, target_nodes=primary) == 1
+        # The last test replaced all pods. A replica that dialled an old one tries again only after `repl-timeout`.
+        wait_for(lambda: client.execute_command("WAIT", 1, 1000, target_nodes=primary) == 1, limit=120)
         services = json.loads(pods.kubectl("get", "services", "--output=json"))["items"]
         (name,) = (s["metadata"]["name"] for s in services if s["spec"]["clusterIP"] == primary.host)
     os.kill(pods.pid(name), signal.SIGKILL)
