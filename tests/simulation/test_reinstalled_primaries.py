@@ -131,3 +131,15 @@ def test_the_guard_and_a_deploy_release_a_replica_at_the_same_time():
     converge(wanted, RunContext(BesideTheGuard(cluster.transport()), cluster.clock, cluster.prober()))
     assert late_writes == []
     assert judge(wanted, cluster) == []
+
+
+def test_a_replica_that_differs_is_recopied_also_after_a_promotion_in_another_shard():
+    wanted, cluster, _ = broken(("runs",), majority=False)
+    primary, replica = (cluster[seat] for seat in wanted.shards[2].members)
+    keys = dict(primary.store.values())
+    assert keys
+    replica.store.clear()
+    outcome, _ = deploy(wanted, cluster, allowed=("recopies-replica",))
+    assert [phase.name for phase in planned(outcome)[:3]] == ["promote a replica", "promote a replica", "reset"]
+    cluster.clock.sleep(10)
+    assert dict(replica.store.values()) == keys

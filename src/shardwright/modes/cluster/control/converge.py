@@ -13,7 +13,7 @@ from shardwright.engines.product import Capability
 from shardwright.errors import ApplyError, ShardwrightError
 from shardwright.interrupts import postponed
 from shardwright.model.endpoint import NodeId
-from shardwright.model.plan import Failover, Forget, Phase, Plan, Restart, Until, steps_of
+from shardwright.model.plan import Failover, Forget, Phase, Plan, Reset, Restart, Until, steps_of
 from shardwright.model.saved_plan import SavedPlan
 from shardwright.model.seat import Seat
 from shardwright.modes.applied_phases import PhaseRecord
@@ -206,18 +206,29 @@ def _phases(outcome: Outcome, made: Plan, known: RestartNeeds, context: RunConte
             failures = 0
         outcome.forgot |= {step.id: context.clock.now() for step in phase.steps if isinstance(step, Forget)}
         seen = after if after is not None and not still_settling(after) else await_views(topology, context)
-        outcome.state = _with_outdated(topology, seen, known, context)
+        differing = _still_differing(outcome.state, phase, seen)
+        outcome.state = replace(_with_outdated(topology, seen, known, context), differing=differing)
         context.keys.see(observed_copies(seen))
         made = plan(topology, outcome.state)
-        if differing := _differing_successors(made, context):
+        if late := _differing_successors(made, context):
             seen = await_views(topology, context)
-            outcome.state = replace(_with_outdated(topology, seen, known, context), differing=differing)
+            outcome.state = replace(_with_outdated(topology, seen, known, context), differing=differing | late)
             made = plan(topology, outcome.state)
     raise ApplyError(
         "does-not-converge",
         f"after {rounds} phases there is still something to do: {made.phases[0].steps[:3]}",
         hint="something else changes this cluster at the same time; stop it and run again",
     )
+
+
+def _still_differing(before: ClusterState, phase: Phase, after: ClusterState) -> dict[Seat, str]:
+    """The replicas that differed before the phase, unless it has reset them, or they follow another primary now."""
+    reset = {step.node for step in phase.steps if isinstance(step, Reset)}
+    differing = {}
+    for seat, difference in before.differing.items():
+        if seat not in reset and after.links.get(seat) == before.links.get(seat):
+            differing[seat] = difference
+    return differing
 
 
 def _differing_successors(made: Plan, context: RunContext) -> dict[Seat, str]:
