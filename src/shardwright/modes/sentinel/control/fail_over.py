@@ -10,6 +10,9 @@ for each replica. So `send_failover` tells the replicas and the Sentinels itself
 The run may die at any point. Before ``SENTINEL FAILOVER``, the pause just ends. After it, the Sentinels do all the rest, and
 demote the old primary before its pause ends. For that, the pause must not block them: see `server.greeting_ban`.
 
+The guard has a hand-over of its own, and neither can replace the other: `apply` has only the ports, and a host that shuts
+down has no Python.
+
 The servers' ``FAILOVER`` is not used, nor Valkey's ``COORDINATED`` one. They demote the primary while clients still come
 to it, and a replica answers ``READONLY`` even during a pause. Workers such as Celery's end on that, but survive a closed
 connection.
