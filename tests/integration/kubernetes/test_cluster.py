@@ -201,6 +201,29 @@ def test_what_kubectl_changed_is_found_and_taken_back_only_with_consent(pods: Po
     assert pods.kubectl("get", "statefulset", "cache-shard-1", "--output=jsonpath={.spec.replicas}") == "2"
 
 
+@pytest.mark.long
+def test_the_guard_of_a_later_version_stays_until_the_user_goes_back(pods: Pods) -> None:
+    def guard():
+        return json.loads(pods.kubectl("get", "configmap", "cache", "--output=json"))["data"]["guard.sh"]
+
+    def deploy_over(text):
+        patch = pods.directory / "patch.json"
+        patch.write_text(json.dumps({"data": {"guard.sh": text}}))
+        pods.kubectl("patch", "configmap", "cache", f"--patch-file={patch}")
+        return pods.run("deploy", "--data", "allow=takes-over-fields")
+
+    ours = guard()
+    newer = ours.replace("# version: ", "# version: 1") + "# new code\n"
+    for text, exit_code in ((newer, 0), (newer.replace("\nbus_offset=", "\nbus_offset=+"), 4)):
+        code, said = deploy_over(text)
+        assert code == exit_code, said
+        assert "guard-newer" in said
+        assert guard() == text
+    code, said = deploy_over(newer.replace("# version: ", "# was: "))
+    assert code == 0, said
+    assert guard() == ours
+
+
 def test_pods_that_are_all_deleted_serve_again_without_us(pods: Pods) -> None:
     with redis.RedisCluster(host=pods.address(), password=CANARY) as client:
         for n in range(100):

@@ -20,7 +20,8 @@ from shardwright.platforms.hosts.changes.plan import Change
 from shardwright.platforms.hosts.changes.removal import stop_change
 from shardwright.platforms.hosts.control.host_access import HostInspection, unreadable
 from shardwright.platforms.hosts.script_errors import subject
-from shardwright.platforms.hosts.state.running_instances import is_running, sha256_of
+from shardwright.platforms.hosts.state.deployed_guard import has_current_guard
+from shardwright.platforms.hosts.state.running_instances import is_running
 from shardwright.platforms.hosts.state.stale_sentinels import saved_roles, stale_sentinels
 from shardwright.platforms.hosts.state.unnamed_servers import unnamed_warning
 from shardwright.platforms.hosts.state.unseen_parts import unseen_error
@@ -188,9 +189,8 @@ def _require_current_guard(host: HostInspection, empty: Collection[Seat]) -> Non
     names = [one.name for one in blueprint.servers if one.seat in empty]
     if names and (error := unseen_error(host.spec, blueprint, state)):
         raise error
-    guard = next(file for file in blueprint.files if file.path == blueprint.guard)
-    if names and state.path(guard.path).sha256 != sha256_of(guard.content):
-        text = f"{subject(host.spec)}: {listed(names)} must start without data, and {guard.path} is not up to date"
+    if names and not has_current_guard(blueprint, state):
+        text = f"{subject(host.spec)}: {listed(names)} must start without data, and {blueprint.guard} is not up to date"
         hint = f"shardwright deploy {ENVIRONMENT}  updates it, and starts the servers without harm to the other copies"
         raise PlanError("changes-pending", text, hint=hint)
 

@@ -18,6 +18,7 @@ from enum import StrEnum
 
 from shardwright.engines import VersionRange, engine_of, identify_binary
 from shardwright.errors import ObservationError
+from shardwright.platforms.guard_header import NEWER
 from shardwright.platforms.hosts.blueprint.model import (
     Blueprint,
     BundleSource,
@@ -48,6 +49,7 @@ from shardwright.platforms.hosts.changes.nodes_conf import RestoreIdentity, is_r
 from shardwright.platforms.hosts.firewall import changes as firewall
 from shardwright.platforms.hosts.repository.changes import install_from_repository, remove_pins
 from shardwright.platforms.hosts.repository.channel import repository_of
+from shardwright.platforms.hosts.state.deployed_guard import newer_guard_on, without_guard
 from shardwright.platforms.hosts.state.host_questions import OPENSSL, give_back_path
 from shardwright.platforms.hosts.state.kernel_settings import kernel_warnings, meets
 from shardwright.platforms.hosts.state.marks import former_name
@@ -127,6 +129,11 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
     """
     deferred = {} if settled else _deferred(blueprint, state)
     files = tuple(_as_deferred(f, blueprint, deferred) for f in blueprint.files)
+    files += tuple(_ways_back(blueprint, state))
+    warnings = [*kernel_warnings(blueprint, state)]
+    if newer := newer_guard_on(blueprint, state):
+        files = without_guard(files, blueprint, state)
+        warnings.append((NEWER, newer.warning))
     found = [
         *_engine(blueprint, state),
         *_tools(blueprint, state),
@@ -134,7 +141,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
         *_ownership(blueprint, state),
         *(Change(Stage.FIREWALL, text, action) for text, action in firewall.opening_changes(blueprint, state)),
         *_modules(blueprint, state, files),
-        *file_changes((*files, *_ways_back(blueprint, state)), state),
+        *file_changes(files, state),
         *_renamed_marks(blueprint, state),
         *_labels(state),
         *_kernel(blueprint, state),
@@ -143,7 +150,7 @@ def changes(blueprint: Blueprint, state: HostState, *, settled: bool = False) ->
     ]
     return HostChanges(
         tuple(found),
-        tuple(kernel_warnings(blueprint, state)),
+        tuple(warnings),
         tuple(_restarts(blueprint, state)),
         tuple(deferred),
     )

@@ -132,6 +132,7 @@ class _Reader:
             saved_primaries=tuple((r[0], host_port(r[1], _number(r[2]))) for r in self.all("saved-primary")),
             announce=self.one("outside")[0].strip("'"),
             dns_names=tuple((r[0], r[1]) for r in self.all("resolved")),
+            guard_header="\n".join(r[0] for r in self.all("guard-header")),
             stale=tuple(r[0] for r in self.all("stale")),
             restoring=tuple(r[0] for r in self.all("restoring")),
             adopted=tuple(sorted({_number(r[0]) for r in self.all("adopted")} - {0})),

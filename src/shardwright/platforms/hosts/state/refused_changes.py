@@ -11,6 +11,7 @@ the same.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 
@@ -21,10 +22,11 @@ from shardwright.model.option_words import ENVIRONMENT
 from shardwright.model.plan import Hazard
 from shardwright.platforms.hosts.blueprint.model import Blueprint, BundleSource, Instance, ProgramSource
 from shardwright.platforms.hosts.changes.plan import engine_fits
+from shardwright.platforms.hosts.state.deployed_guard import has_current_guard, newer_guard_on
 from shardwright.platforms.hosts.state.host_questions import parent
 from shardwright.platforms.hosts.state.model import HostState, ProcessState
 from shardwright.platforms.hosts.state.offers import coming_version
-from shardwright.platforms.hosts.state.running_instances import is_running, server_process, sha256_of
+from shardwright.platforms.hosts.state.running_instances import is_running, server_process
 from shardwright.platforms.hosts.takeover.old_servers import serving_process
 from shardwright.server.config_lines import values_of
 from shardwright.spec.checks.sentinel import PORT_DISTANCE
@@ -41,6 +43,8 @@ def refused_changes(who: str, blueprint: Blueprint, state: HostState) -> Iterato
     yield from _layout(who, blueprint, state)
     yield from engine_paths(who, blueprint, state)
     yield from _encryption(who, blueprint, state)
+    if (newer := newer_guard_on(blueprint, state)) and newer.outdated:
+        yield newer.refusal(who, f"sed -i '/^# version: /d' {shlex.quote(blueprint.guard)}  on each host")
     for instance in blueprint.instances:
         yield from _running(who, blueprint, instance, state)
         yield from [*_address(who, blueprint, instance, state)] or _announced(who, blueprint, instance, state)
@@ -321,13 +325,12 @@ def product_switches(blueprint: Blueprint, state: HostState) -> Iterator[Hazard]
     For a stopped server, its snapshot tells. But that may be older than a switch, so it counts only if the guard,
     which names the program, is about to change.
     """
-    guard = next(file for file in blueprint.files if file.path == blueprint.guard)
     for instance in blueprint.servers:
         process = serving_process(instance, blueprint, state)
         data = state.data_of(instance.name)
         if process is not None:
             yield from product_switch(instance.name, _running_engine(process)[0], blueprint.engine.product)
-        elif data.mark and state.path(guard.path).sha256 != sha256_of(guard.content):
+        elif data.mark and not has_current_guard(blueprint, state):
             yield from product_switch(instance.name, data.writer[0], blueprint.engine.product)
 
 

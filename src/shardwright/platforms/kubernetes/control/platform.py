@@ -21,6 +21,7 @@ from shardwright.model.progress import Progress, no_progress, reporting
 from shardwright.model.refusals import collected
 from shardwright.model.report import Finding, Report
 from shardwright.model.seat import Seat
+from shardwright.platforms.guard_header import NEWER, NewerGuard
 from shardwright.platforms.kubernetes.control.client.api import Api, Object
 from shardwright.platforms.kubernetes.control.client.port_forward import PodStreams
 from shardwright.platforms.kubernetes.control.client.rights import require_rights
@@ -89,6 +90,7 @@ from shardwright.platforms.kubernetes.control.storage.volumes import (
     used_claims,
     with_volume_consent,
 )
+from shardwright.platforms.kubernetes.deployed_guard import GUARD, way_back, with_newer_guard
 from shardwright.platforms.kubernetes.expose import KEY, refuse_old_engine, refuse_redirection
 from shardwright.platforms.kubernetes.image_change import refuse_image_change
 from shardwright.platforms.kubernetes.manifests import (
@@ -200,6 +202,7 @@ class KubernetesPlatform:
     _named: Collection[str] = ()
     _appendonly: str = ""
     _deployed: str = ""
+    _newer_guard: NewerGuard | None = None
     _pending: PendingFiles | None = None
     _pod_counts: Mapping[str, int] = field(default_factory=dict)
     _volumes: tuple[Finding, ...] = ()
@@ -475,7 +478,7 @@ class KubernetesPlatform:
 
     def warnings(self, report: Report | None) -> Iterable[str]:  # noqa: ARG002 - as the seam has it
         """See `Platform.warnings`."""
-        return ()
+        return [f"{self._newer_guard.warning} [{NEWER}]"] if self._newer_guard else []
 
     def drift(self) -> HostDrift | None:
         """See `Platform.drift`. Compares the existing objects with `cluster.yml`."""
@@ -534,7 +537,11 @@ class KubernetesPlatform:
             wanted = public_configuration(self.spec, self.processes)
             self._check_configuration(files, wanted, pods.values(), refusals)
             self._remember_lines(files.get("server.conf", ""), wanted)
-            return self._plan_rollout(pods, claims, refusals)
+            rollout = self._plan_rollout(pods, claims, refusals)
+            if self._newer_guard and self._newer_guard.outdated:
+                command = way_back(self.spec.name, self.api.namespace)
+                refusals.append(self._newer_guard.refusal(f"ConfigMap {self.spec.name}", command))
+            return rollout
         return None
 
     def _check_volumes(self, claims: Mapping[str, Object], refusals: list[ShardwrightError]) -> None:
@@ -741,7 +748,7 @@ class KubernetesPlatform:
         self, members: Mapping[str, int], appendonly: str = "", pending: PendingFiles | None = None
     ) -> tuple[Manifest, ...]:
         own = self._own_certificates
-        return manifests(
+        objects = manifests(
             self._policies.spec,
             self.processes,
             members,
@@ -750,6 +757,15 @@ class KubernetesPlatform:
             leaves_volume=self._leaves_volume,
             pending=pending,
         )
+        # The reconciler has the version of the release, also after `helm rollback`.
+        if not self.unattended:
+            objects, self._newer_guard = with_newer_guard(objects, self._deployed_guard)
+        return objects
+
+    @cached_property
+    def _deployed_guard(self) -> str:
+        files = (self.api.get("ConfigMap", self.spec.name) or {}).get("data") or {}
+        return str(files.get(GUARD, ""))
 
     @cached_property
     def _leaves_volume(self) -> bool:
