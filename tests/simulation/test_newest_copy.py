@@ -95,15 +95,24 @@ def session_of(day: BadDay, command: Command, **options):
     )
     day.power, day.await_ready, day.verify = lambda: power, id, lambda *_, **__: None
     day.spread_primaries = day.save_settings = id
+    # No run here may skip a member, so none needs to be found.
+    day.down_members, day.processes = dict, {}
+    day.servers, day.client_seats = SimpleNamespace(nodes=(), spares=()), ()
     site = day if command is not Command.APPLY else None
     spec = SimpleNamespace(
-        mode=Mode.CLUSTER if day.sharded else Mode.SENTINEL, name="cache", kubernetes=None, is_plain_cache=False
+        mode=Mode.CLUSTER if day.sharded else Mode.SENTINEL,
+        name="cache",
+        kubernetes=None,
+        is_plain_cache=False,
+        hosts=(),
     )
     return SimpleNamespace(
         **dict.fromkeys(("find_servers", "findings", "take_lock", "require_lock"), tuple),
         environment=SimpleNamespace(spec=spec, mode=day, servers=SimpleNamespace(nodes=())),
         request=Request(command, **options),
-        platform=SimpleNamespace(unreached_data=lambda: None),
+        platform=SimpleNamespace(unreached_data=lambda: None, left_out=()),
+        down=frozenset(),
+        unreachable={},
         installed=site,
         site=site,
         mode=day,

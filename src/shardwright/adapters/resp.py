@@ -14,7 +14,7 @@ from __future__ import annotations
 import ipaddress
 import socket
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
@@ -96,7 +96,7 @@ class RespTransport:
             with a password alone, but accepts any password with a user name.
         connect: opens streams instead of TCP connections.
         most_bytes: limit for one server's answer to one pipeline.
-        down: seats that are known to be down. They get their `Silence` at once.
+        silences: of the seats that are known to be down. They are not contacted.
     """
 
     def __init__(
@@ -106,9 +106,9 @@ class RespTransport:
         *,
         connect: Connect | None = None,
         most_bytes: int = MOST_BYTES,
-        down: Collection[Seat] = (),
+        silences: Mapping[Seat, Silence] | None = None,
     ) -> None:
-        self._down = down
+        self._silences = silences or {}
         self._most_bytes = most_bytes
         self._places = addresses
         self._login = login
@@ -152,8 +152,8 @@ class RespTransport:
         replies: list[Reply] = []
         try:
             at = self.endpoint(seat)
-            if seat in self._down:
-                return _quiet(seat, at, "unreachable", "it is down, or can't be reached from here")
+            if known := self._silences.get(seat):
+                return _quiet(seat, at, known.reason, known.detail)
             connection = self._connection(lane, at, timeout, time.monotonic() + timeout)
             if isinstance(batch, WithBreaks) and connection.stream is not None:
                 connection.stream.keep_awake(b"\n", batch.STALL)  # a server reads an empty line, and does not reply

@@ -7,7 +7,7 @@ without the consent, and can still let replicas take over.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 
@@ -79,25 +79,36 @@ def offer_to_skip(session: Session, error: ShardwrightError) -> ShardwrightError
     if not down or down.issuperset(_members(session)):
         return error
     obstacle = _obstacle(session, down, waits=False)
-    # A recovery may follow. It must not wait for these members at each of its looks.
-    if obstacle is None:
-        session.unreachable |= down
-    else:
-        session.unreachable |= {seat for seat, one in _silences(session, down).items() if one.reason in CUT_OFF}
     if CONSENT in session.request.allow:
         return error.amended(context={f"{CONSENT} does not apply": obstacle.reason}) if obstacle else error
-    if obstacle is not None and not obstacle.patience:
+    # If replicas must be promoted, that comes first.
+    if obstacle is not None and (not obstacle.patience or error.offers_consent):
         return error
     offer = f"to change only the living members: --data allow={CONSENT}"
     return error.amended(hint=f"{error.hint}; or, {offer}" if error.hint else offer)
 
 
+def give_up_silent_hosts(session: Session) -> None:
+    """For a run that starts no servers: wait for hosts that are off now, and not at each later look."""
+    hosts = session.environment.spec.hosts
+    if len(hosts) > 1:
+        silent_hosts(session, [host.name for host in hosts])
+
+
+def give_up_unreached_hosts(session: Session, errors: Iterable[ShardwrightError]) -> None:
+    """Like `give_up_silent_hosts`, after these errors of a site. A recovery follows, which looks several times."""
+    if session.installed is None or not any(error.code == "host-unreachable" for error in errors):
+        return
+    with suppress(ShardwrightError):  # the first errors say more
+        silent_hosts(session, {seat.host for seat in session.site.down_members()})
+
+
 def silent_hosts(session: Session, names: Collection[str]) -> set[str]:
-    """Those of these hosts on which no server or Sentinel answers."""
+    """Those of these hosts on which no server or Sentinel answers. If that took a time-out, the run asks them no more."""
     seats = [seat for seat in _members(session) if seat.host in names]
     silences = _silences(session, seats)
     hosts = {seat.host for seat in silences} - {seat.host for seat in seats if seat not in silences}
-    session.unreachable |= {seat for seat, one in silences.items() if seat.host in hosts and one.reason in CUT_OFF}
+    session.unreachable |= {seat: one for seat, one in silences.items() if seat.host in hosts and one.reason in CUT_OFF}
     return hosts
 
 
@@ -106,7 +117,7 @@ def _silences(session: Session, seats: Collection[Seat]) -> Mapping[Seat, Silenc
     asked = [seat for seat in _members(session) if seat in seats]
     if not asked:
         return {}
-    with closing(session.open_transport(None)) as transport:
+    with closing(session.transport()) as transport:
         answers = transport.ask(dict.fromkeys(asked, (("PING",),)), timeout=TIMEOUT)
     return {seat: one for seat, one in answers.items() if isinstance(one, Silence) and unreached([one])}
 
@@ -129,8 +140,13 @@ def _down(session: Session) -> frozenset[Seat]:
     """The processes whose place is down. Where the run does not log in, only their silence can tell."""
     if session.installed is None:
         session.find_servers()
-        return frozenset(_silences(session, _members(session)))
+        silent = _silences(session, _members(session))
+        return _processes(session, {seat for seat in silent if seat in session.unreachable}).union(silent)
     places = {*session.site.down_members()}
+    return _processes(session, places)
+
+
+def _processes(session: Session, places: Collection[Seat]) -> frozenset[Seat]:
     down = set()
     for seat, processes in session.environment.mode.processes.items():
         if seat in places:

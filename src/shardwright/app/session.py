@@ -29,6 +29,7 @@ from shardwright.model.progress import Progress, no_progress
 from shardwright.model.report import Finding, Report
 from shardwright.model.run import RunRecord
 from shardwright.model.seat import Seat
+from shardwright.model.wire import Silence
 from shardwright.modes.applied_phases import PhaseRecord
 from shardwright.modes.mode import Mode, RunResult
 from shardwright.modes.replication.key_watch import KeyWatch
@@ -109,7 +110,7 @@ class Session:
     large_keys: dict[Seat, list[LargeKey]] = field(default_factory=dict, repr=False)
     failure: ShardwrightError | None = None
     down: frozenset[Seat] = frozenset()
-    unreachable: frozenset[Seat] = frozenset()
+    unreachable: dict[Seat, Silence] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Give the run its id."""
@@ -194,7 +195,10 @@ class Session:
         """Make a transport that logs in with only this login; None: that does not log in. The caller closes it."""
         from shardwright.adapters.resp import RespTransport  # redis-py is slow to import
 
-        return RespTransport(self.environment.addresses, login, connect=self.connect, down=self.down | self.unreachable)
+        skipped = {seat: Silence(seat, "unreachable", "it is down") for seat in self.down}
+        return RespTransport(
+            self.environment.addresses, login, connect=self.connect, silences=skipped | self.unreachable
+        )
 
     def transport(self) -> RespTransport:
         """Make a transport that logs in as the spec says. The caller closes it."""

@@ -11,7 +11,8 @@ from tests.kit.projects.environments import CANARY, NEXT
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
-USER = "users: {web: {role: app, password: {file: web.secret}}}"
+USERS = "users:\n  metrics: {role: exporter, password: {file: web.secret}}"
+NEW_USER = "  web: {role: app, password: {file: web.secret}}"
 WEB_PASSWORD = "the-password-of-the-web-servers-0123"
 SCRIPT = """\
 from pyinfra.operations import server
@@ -63,7 +64,10 @@ def test_a_leaked_password_is_retired_while_a_primarys_host_is_off(lab, tmp_path
 @pytest.mark.long
 @pytest.mark.parametrize("mode", ["cluster", "sentinel"])
 def test_users_certificates_and_restarts_reach_the_living_members(lab, tmp_path, mode):
-    site = ThreeHosts(tmp_path, lab, mode, "tls: true" + ("\nhaproxy: true" if mode == "sentinel" else ""))
+    (tmp_path / "web.secret").touch(0o600)
+    (tmp_path / "web.secret").write_text(WEB_PASSWORD)
+    proxies = "haproxy: true" if mode == "sentinel" else ""
+    site = ThreeHosts(tmp_path, lab, mode, f"tls: true\n{proxies}\n{USERS}")
     site.deploy_with_keys()
     site.switch_off(site.hosts[2])
     doors = site.members() + [(host.address, 16379) for host in site.living if mode == "sentinel"]
@@ -74,9 +78,7 @@ def test_users_certificates_and_restarts_reach_the_living_members(lab, tmp_path,
     old_certificates = certificates()
     for file in (tmp_path / "tls").rglob("h[123].*"):
         file.unlink()
-    changed = f"{RETIRED}\n{USER}"
-    (tmp_path / "web.secret").touch(0o600)
-    (tmp_path / "web.secret").write_text(WEB_PASSWORD)
+    changed = f"{NEW_USER}\n{RETIRED}"
     site.write(site.spec(changed))
     renewal = site.deploy(CONSENT, by="pyinfra")
     print(renewal)
@@ -114,7 +116,6 @@ def test_the_consent_covers_neither_running_servers_nor_a_lost_majority(lab, tmp
     assert running.code == 3, running
     assert "as running" in running.err
 
-    lab.faults.isolate(site.hosts[1])
     site.switch_off(site.hosts[2])
     site.switch_off(site.hosts[1])
     minority = site.deploy(CONSENT)
@@ -141,6 +142,7 @@ def test_a_limit_a_preview_a_restart_and_the_users_own_operations(lab, tmp_path)
     print(preview)
     assert preview.code == 0, preview
     assert "down and behind, and not in this plan: h3:6379" in preview.out
+    site.hosts[1].exec(["systemctl", "stop", "shardwright-trial@6379", "shardwright-trial-sentinel@26379"])
     limited = site.shardwright("deploy", "cluster.yml", *limit, *allow)
     assert limited.code == 0, limited
     assert set(site.ask("PING", of=site.members())) == {None}
@@ -159,3 +161,26 @@ def test_a_limit_a_preview_a_restart_and_the_users_own_operations(lab, tmp_path)
         own = site.run(str(tmp_path / "own"))
         assert own.code == code, own
     assert site.hosts[1].exec(["ls", "/tmp/later"]).stdout.strip() == "/tmp/later"
+
+
+@pytest.mark.long
+def test_a_primary_whose_only_replica_is_down_restarts_with_consent(lab, tmp_path):
+    site = ThreeHosts(tmp_path, lab, "sentinel", "replicas: 1")
+    third = f"{site.hosts[2].address}, "
+
+    def write(settings):
+        site.write(site.spec(settings=settings).replace(f"{third}ports: [6379]", f"{third}instances: 0"))
+
+    write("")
+    first = site.deploy()
+    assert first.code == 0, first
+    site.switch_off(site.hosts[1])
+    primary = site.servers()[:1]
+    site.ask("SET", "greeting", "hello", of=primary)
+    write("tcp-backlog: 400")
+    refused = site.deploy(CONSENT)
+    assert refused.code == 4, refused
+    restarted = site.deploy(CONSENT, "restarts-without-replica")
+    assert restarted.code == 0, restarted
+    assert site.ask("CONFIG", "GET", "tcp-backlog", of=primary) == [["tcp-backlog", "400"]]
+    assert site.ask("GET", "greeting", of=primary) == ["hello"]

@@ -279,7 +279,7 @@ class BadDay:
     def await_service(self, _context, *, is_chosen: bool) -> str:
         return "" if self.serves else "no primary answers"
 
-    def deploy(self, *_arguments, **_options) -> None:
+    def deploy(self, *_arguments, **_options) -> SimpleNamespace:
         """The plan promotes only a replica that it can rank above all others."""
         if silent := [one for one in self.members if not one.up]:
             raise ServersSilent("some did not answer", len(silent), len(self.members) + 2, hint="bring them back")
@@ -291,6 +291,7 @@ class BadDay:
                 )
             self._promote(self._picked(copies))
         self._replicate()
+        return SimpleNamespace(report=SimpleNamespace(findings=()))
 
     def _can_rank(self, copies: list[Server]) -> bool:
         return len(copies) == 1 or not self.aof or not any(one.rebooted for one in copies)

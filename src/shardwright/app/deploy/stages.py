@@ -15,7 +15,14 @@ from shardwright.app.data_safety.recovery import RecoveryRun, Rescued
 from shardwright.app.data_safety.saved_data import save_moved_data
 from shardwright.app.deploy import server_plan
 from shardwright.app.deploy.idle_imports import importing_when_idle
-from shardwright.app.down_members import offering_to_skip, refuse_down_members, skip_down_members
+from shardwright.app.down_members import (
+    give_up_silent_hosts,
+    give_up_unreached_hosts,
+    offer_to_skip,
+    offering_to_skip,
+    refuse_down_members,
+    skip_down_members,
+)
 from shardwright.app.health.proof import prove
 from shardwright.app.preview import Preview
 from shardwright.app.session import Session
@@ -122,6 +129,7 @@ class Deploy:
         """The stages for servers that run. They change no files or packages."""
         self.read_saved_plan()
         self.session.take_lock()
+        give_up_silent_hosts(self.session)
         skip_down_members(self.session)
         with offering_to_skip(self.session):
             for stage in self._applying_stages():
@@ -148,14 +156,16 @@ class Deploy:
         """Find out what the run would do, and keep that in the session. Returns the error that would end the run."""
         session, refusal = self.session, None
         installs = session.installed is not None
+        if not installs:
+            give_up_silent_hosts(session)
         skip_down_members(session)
         places = session.site.forecast() if installs else ()
         session.preview = Preview(session.mode.placement, places, down=session.down)
+        give_up_unreached_hosts(session, self._refusals_of_places)
         try:
-            with offering_to_skip(session):
-                for stage in self._installing_stages() if installs else self._applying_stages():
-                    stage.preview()
-                self._preview_convergence()
+            for stage in self._installing_stages() if installs else self._applying_stages():
+                stage.preview()
+            self._preview_convergence()
         except ShardwrightError as error:
             refusal = error
         # The steps are shown beside a refusal, too: they help to decide.
@@ -167,6 +177,9 @@ class Deploy:
         elif self.recovery.plan.refusal is None:
             steps, refusal = self.recovery.preview(refusal, rescues=self.rescues)
             preview = replace(preview, recovery=steps, has_data=bool(self.recoveries))
+        if refusal is not None:
+            with suppress(ShardwrightError):  # the refusal says more
+                refusal = offer_to_skip(session, refusal)
         session.preview = replace(preview, error=refusal)
         return refusal
 
@@ -181,7 +194,7 @@ class Deploy:
         """Look at all hosts or pods, and refuse what can't be deployed there."""
         skip_down_members(self.session)
         later_imports = _LATER_IMPORTS[self.session.environment.spec.mode]
-        with self._rescuing(), offering_to_skip(self.session), importing_when_idle(later_imports):
+        with offering_to_skip(self.session), self._rescuing(), importing_when_idle(later_imports):
             try:
                 self.session.site.inspect()
             except PlanError as refusal:
@@ -416,6 +429,7 @@ class Deploy:
             self.deploy_servers(context, self.session.findings())
 
     def _rescue(self, obstacle: ShardwrightError) -> Rescued:
+        give_up_unreached_hosts(self.session, obstacle.parts)
         return self.recovery.rescue(obstacle) if self.rescues else Rescued(obstacle)
 
     @contextmanager

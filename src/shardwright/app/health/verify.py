@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from shardwright.app.data_safety.files_aside import may_keep_files, report_files_aside
 from shardwright.app.data_safety.unfinished_restore import unfinished_findings
+from shardwright.app.down_members import give_up_silent_hosts
 from shardwright.app.health.proof import prove
 from shardwright.app.session import Session
 from shardwright.model.option_words import ENVIRONMENT
@@ -32,6 +33,7 @@ def verify(session: Session) -> None:
         session.found += freshness_findings(owner_of(session.environment, session.platform), spec.backup)
     keeps_files = may_keep_files(session)  # first: a look at the pods replaces the findings of `find_servers`
     session.find_servers()
+    give_up_silent_hosts(session)
     if keeps_files:
         session.found += report_files_aside(session, marks=False)
     with session.context() as context:
@@ -49,6 +51,7 @@ def drift(session: Session) -> None:
         ShardwrightError: they could not be looked at. Differences are in the report.
     """
     session.find_servers()
+    give_up_silent_hosts(session)
     with session.context() as context:
         session.proof = session.mode.drift(context, hosts=session.platform.drift())
 
