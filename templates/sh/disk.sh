@@ -56,12 +56,20 @@ needs_reading() { # DATA. Up to 16 MiB take no time, so they are always read.
     list_files "$1" | awk '{ bytes += $1 } END { exit (bytes > 16777216) }'
 }
 
-# If nodes.conf is empty or all zeros, prints the copy that `watch_nodes` has kept current until the server crashed.
+# If nodes.conf is empty or all zeros, prints the copy that `watch_nodes` has made since the last start.
 synced_nodes() { # DATA
     [ -f "$1/nodes.conf" ] && [ -f "$1/.shardwright-nodes" ] && [ -f "$1/.shardwright-running" ] || return 1
     # shellcheck disable=SC2016  # expanded by the inner shell
     as_user sh -c 'cd "$1" && [ -r nodes.conf ] && [ -z "$(tr -d "\000" <nodes.conf)" ] &&
         [ "$(head -n 1 .shardwright-nodes)" = "$(head -n 1 .shardwright-running)" ] && sed 1d .shardwright-nodes' sh "$1"
+}
+
+# Whether nodes.conf has changed long after the watcher last touched its copy. Watchers without `beat` in their token never do that.
+watcher_is_gone() { # DATA
+    # shellcheck disable=SC3013  # dash and busybox know -nt
+    [ "$1/nodes.conf" -nt "$1/.shardwright-nodes" ] && [ -f "$1/.shardwright-nodes" ] || return 1
+    as_user grep -q '^[0-9]*-beat-' "$1/.shardwright-nodes" || return 1
+    stat -c %Y "$1/nodes.conf" "$1/.shardwright-nodes" | awk 'NR == 1 { changed = $1 } END { exit (changed - $1 <= 20) }'
 }
 
 # --- sets of files aside; these functions need `data` and `appendonly` -----------------------------------------------------

@@ -19,7 +19,7 @@ start_appendonly() ( # DATA SETTINGS
     *'is being switched'*) ;;
     *) [ "$configured" != yes ] && [ -n "$(value_in "$2" save)" ] || exec echo "$configured" ;;
     esac
-    [ -s "$1/dump.rdb" ] || exec echo yes
+    [ -f "$1/dump.rdb" ] || exec echo yes # an empty one still shows by its time that the append-only file is older
     written=$(aof_files "$1" | while read -r part; do stat -c %Y "$1/$part" 2>/dev/null; done | sort -n | tail -n 1)
     if [ "$(snapshot_time "$1/dump.rdb")" -le "${written:-0}" ]; then echo yes; else echo no; fi
 )
@@ -52,12 +52,13 @@ first_rewrite_was_cut() { # DATA APPENDONLY
 }
 
 # After a full copy, writes go to a temporary file until the new append-only file is complete. A start loads the old one.
-aof_is_stale() ( # DATA
-    pending=$1/appendonlydir/temp-appendonly.aof.incr
-    [ -e "$pending" ] && [ -s "$1/appendonlydir/appendonly.aof.manifest" ] || exit 1
+aof_is_stale() { aof_ends_before "$1" "$1/appendonlydir/temp-appendonly.aof.incr"; } # DATA
+
+aof_ends_before() ( # DATA FILE
+    [ -e "$2" ] && [ -s "$1/appendonlydir/appendonly.aof.manifest" ] || exit 1
     for part in $(aof_files "$1"); do
         # shellcheck disable=SC3013  # dash and busybox know -nt
-        [ ! "$1/$part" -nt "$pending" ] || exit 1
+        [ ! "$1/$part" -nt "$2" ] || exit 1
     done
 )
 

@@ -16,7 +16,7 @@ lacks_data() {
 
 # A deploy lets a server without an append-only file start from its snapshot. Unless a normal stop has saved that, it is old.
 lacks_aof() {
-    [ "$appendonly" != yes ] && [ ! -s "$manifest" ] && grep -q '^# appendonly is being switched' "$conf" || return 1
+    [ "$appendonly" != yes ] && [ ! -s "$manifest" ] && is_switching || return 1
     [ -f "$running" ] || [ -e "$unsynced" ] || [ "$(setting save)" = '' ]
 }
 

@@ -40,7 +40,12 @@ keeps_none() { [ "$appendonly" != yes ] && [ "$(setting save)" = '' ]; }
 
 skips_last_save() { [ "$appendonly" != yes ] && grep -qi '^shutdown-on-sigterm .*nosave' "$conf"; }
 
-has_stale_aof() { [ "$appendonly" = yes ] && aof_is_stale "$data"; }
+has_stale_aof() { [ "$appendonly" = yes ] && { aof_is_stale "$data" || has_retired_aof; }; }
+
+# An append-only file that was switched off stays on the disk, and is loaded if the snapshot is gone.
+has_retired_aof() { [ ! -e "$rdb" ] && [ "$(setting appendonly)" != yes ] && ! is_switching && aof_ends_before "$data" "$conf"; }
+
+is_switching() { grep -q '^# appendonly is being switched' "$conf"; }
 
 # Sets what is on the disk: `written`, the time of the newest write in seconds since 1970 (0: no data); and from a snapshot
 # `disk_id` and `disk_offset`, its position in the replication stream, if the snapshot has them.

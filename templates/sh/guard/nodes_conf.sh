@@ -153,6 +153,7 @@ EOF
     fi
     [ -s "$copy" ] || copied=lost copied_id=
     printf 'nodes\t%s\t%s\t%s\t%s\t%s\t%s\n' "$1" "$state" "$id" "$copied" "$copied_id" "$same"
+    ! watcher_is_gone "$data" || printf 'unwatched\t%s\n' "$1"
 }
 
 refuse_missing() { # PORT: fails if a running server has no nodes.conf, even if a copy exists

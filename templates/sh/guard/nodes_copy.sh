@@ -11,10 +11,11 @@ watch_nodes() { # DATA TOKEN
 }
 
 tend_nodes() { # DATA TOKEN
-    copied_version=''
-    while sleep 1 && [ -e "/proc/$$/cwd" ]; do
+    copied_version='' rounds=0
+    while nap 1 && [ -e "/proc/$$/cwd" ]; do
         version=$(stat -c '%i %s %y' "$1/nodes.conf")
         [ "$version" = "$copied_version" ] || ! copy_nodes "$1" "$2" || copied_version=$version
+        [ $(((rounds += 1) % 5)) != 0 ] || touch -c "$1/.shardwright-nodes" # see `watcher_is_gone`
     done
 }
 
@@ -42,11 +43,12 @@ revivable_nodes() ( # DATA: prints the copy if `revive_nodes` would use it
 )
 
 # The copy may lack the last second, in which this server may have been elected, or got slots. The other servers know.
+# If its watcher was gone, it may lack any number of changes.
 revive_nodes() { # PORT
     list=$(revivable_nodes "$data") || return 0
-    if may_win_slots "$list" && ! is_allowed; then
+    if { may_win_slots "$list" || watcher_is_gone "$data"; } && ! is_allowed; then
         wait_because "$nodes is empty, and slots may have moved since its copy was made: asking the other servers"
-        correct_list 30
+        correct_list "${SHARDWRIGHT_ASK_SECONDS:-30}"
         [ -n "$witness" ] ||
             refuse nodes-conf-lost "$nodes is empty, slots may have moved since its copy was made, and no other server answers" \
                 "start the other servers, and deploy again; or '$0 allow $1' lets it start with that copy"

@@ -113,7 +113,7 @@ become() { # PORT
     fi
     [ "$mode" != cluster ] || note_failed_replicas
     note_facts
-    token=$$-$(ticks)
+    token=$$-beat-$(ticks)
     note_start "$token"
     [ "$mode" != cluster ] || watch_nodes "$data" "$token"
     rm -f "$allowed" "$stopped" "$waiting" "$data/.shardwright-sealed"

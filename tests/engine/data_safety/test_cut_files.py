@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import time
 from collections.abc import Iterator
@@ -52,6 +53,12 @@ def await_copies(made: Cluster) -> None:
     wait_for(lambda: all(map(is_current, range(6))), "each nodes.conf is copied")
 
 
+def empty_node_list(data: Path) -> None:
+    """As a power cut does, right after the last look of the watcher."""
+    (data / "nodes.conf").write_bytes(b"")
+    shutil.copystat(data / ".shardwright-nodes", data / "nodes.conf")
+
+
 def fail_over(made: Cluster) -> None:
     made.client(3).execute_command("CLUSTER FAILOVER TAKEOVER")
     wait_for(lambda: made.role(0) == "slave", "the roles have changed")
@@ -65,12 +72,14 @@ def test_all_members_boot_with_torn_files_and_without_their_node_lists(tmp_path:
         write_to_disks(made)
         fail_over(made)
         await_copies(made)
+        os.utime(copy_of(made, 1), (1, 1))
+        wait_for(lambda: copy_of(made, 1).stat().st_mtime > 1, "the watcher vouches for its copy", limit=120)
         disk.sync()
         cut_power(disk)
         leftovers = ("temp-1.rdb", "temp-1798700000.1.rdb", "temp-rewriteaof-bg-1.aof")
         for data in map(made.data, range(6)):
             appended(SET[:-4] + bytes(300))(data)
-            (data / "nodes.conf").write_bytes(b"")
+            empty_node_list(data)
             for name in leftovers:
                 (data / name).write_text("left over")
         assert made.made.guard("nodes", str(made.first)).stdout.split()[2] == "whole", "a deploy needs no consent"
@@ -144,10 +153,32 @@ def test_a_copy_is_not_used_unconfirmed_while_slots_move_nor_from_an_earlier_sta
         made.kill(*range(6))
         copy_of(made, 2).write_text("1" + copy_of(made, 2).read_text())
         for number in (0, 2):
-            (made.data(number) / "nodes.conf").write_bytes(b"")
+            empty_node_list(made.data(number))
             assert "[nodes-conf-lost]" in made.control("start", number).stderr
         assert made.made.guard("allow", str(made.first)).returncode == 0
         assert "restored from its synced copy" in made.start(0)
+
+
+def test_a_copy_that_nobody_has_kept_current_is_used_only_as_the_others_correct_it(tmp_path: Path) -> None:
+    with on_xfs(tmp_path, bundled_binary()) as (made, disk):
+        await_copies(made)
+        earlier = copy_of(made, 3).read_text()
+        fail_over(made)
+        made.unlink(3, 0)
+        later = made.write(3, 50, confirmed=False)
+        made.wait_for_files(3)
+        await_copies(made)
+        disk.sync()
+        cut_power(disk)
+        empty_node_list(made.data(3))
+        copy_of(made, 3).write_text(earlier)
+        os.utime(copy_of(made, 3), (1, 1))
+        assert not [line for line in survey(bundled_binary(), made.data(3)) if line.startswith("node ")]
+        assert "[nodes-conf-lost]" in made.control("start", 3, SHARDWRIGHT_ASK_SECONDS="1").stderr
+
+        made.start(0, 1, 2, 4, 5, 3)
+        made.settle()
+        assert made.lost(later) == 0
 
 
 def test_a_primary_with_an_empty_base_waits_for_its_replica_and_follows_it(tmp_path: Path) -> None:

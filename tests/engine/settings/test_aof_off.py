@@ -80,6 +80,22 @@ def test_writes_after_the_snapshot_survive_a_crash_of_all_once_the_file_is_off(t
         assert made.lost() == 0
 
 
+def test_the_old_file_does_not_lead_in_place_of_a_snapshot_that_is_empty_or_gone(tmp_path: Path) -> None:
+    with cluster(tmp_path / "host", bundled_binary(), EVERYSEC, ("cluster-node-timeout", "120000")) as made:
+        made.switch(SAVED)
+        time.sleep(1.1)  # seconds are all that files and snapshots tell
+        later = [made.write(number, 50, confirmed=False) for number in (0, 1)]
+        wait_for(lambda: made.client(3).dbsize() + made.client(4).dbsize() == 100, "both have the keys", limit=120)
+        for number in range(6):
+            made.client(number).save()
+        made.kill(*range(6))
+        (made.data(0) / "dump.rdb").write_bytes(b"")
+        (made.data(1) / "dump.rdb").unlink()
+        made.start(3, 4, 5, 2, 0, 1)
+        made.settle()
+        assert [made.lost(keys) for keys in later] == [0, 0]
+
+
 @pytest.mark.long
 def test_a_crash_in_the_first_rewrite_after_it_is_on_again_loses_nothing_either(tmp_path: Path) -> None:
     """The old append-only file is still there, and the new one is not written yet."""

@@ -61,12 +61,17 @@ def kept(port, form=ALONE):
         return sum(reader.get(key) == value for key, value in KEYS.items())
 
 
+def file_times(local):
+    """Without the copy of nodes.conf, which the guard of a running server touches."""
+    return {path: path.lstat().st_mtime_ns for path in local.base.rglob("*") if path.name != ".shardwright-nodes"}
+
+
 def refusal(local, *options):
     """What a deploy prints that is refused, and has touched no file."""
-    before = {path: path.lstat().st_mtime_ns for path in local.base.rglob("*")}
+    before = file_times(local)
     done = local.shardwright("deploy", ".", *options)
     assert done.code == 4, done
-    assert {path: path.lstat().st_mtime_ns for path in local.base.rglob("*")} == before
+    assert file_times(local) == before
     return done.out + done.err
 
 

@@ -90,6 +90,7 @@ REVIVAL = """
 copy=$1 said=$2 consent=$3 naps=0
 place_of='function place_of(word) { return word }'
 revivable_nodes() { echo "$copy"; }
+watcher_is_gone() { false; }
 is_allowed() { [ "$consent" = yes ]; }
 talk() { [ -n "$said" ]; }
 ticks() { echo $((naps * 1000)); }

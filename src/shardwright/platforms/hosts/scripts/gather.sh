@@ -284,7 +284,7 @@ part_nodes() { # by our own script there, which knows whole lists of nodes from 
   each "$(run_script "$SW_GUARD" nodes $SW_NODES)" one_node_fact
 }
 
-one_node_fact() { case $1 in nodes"$tab"* | moved"$tab"*) printf '%s\n' "$1" ;; esac }
+one_node_fact() { case $1 in nodes"$tab"* | moved"$tab"* | unwatched"$tab"*) printf '%s\n' "$1" ;; esac }
 
 one_service() { # OpenRC
   if rc-service "$1" status >/dev/null 2>&1; then say openrc "$1" started; else say openrc "$1" stopped; fi

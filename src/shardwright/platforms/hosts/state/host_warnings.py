@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from shardwright.engines.product import USUAL_CLIENTS
 from shardwright.engines.values import bytes_of
+from shardwright.model.option_words import ENVIRONMENT
 from shardwright.platforms.hosts.blueprint.model import Blueprint, Instance
 from shardwright.platforms.hosts.state.host_questions import disk_place
 from shardwright.platforms.hosts.state.model import DiskState, HostState
@@ -40,6 +41,7 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
         found.append(("path-not-protected", text))
     found += _memory(spec, blueprint, state)
     found += unloaded_modules(blueprint, state)
+    found += _unwatched(blueprint, state)
     if text := _outgoing(blueprint, state):
         found.append(("ports-outgoing", text))
     for text in _killed(blueprint, state):
@@ -60,6 +62,16 @@ def host_warnings(spec: ClusterSpec, blueprint: Blueprint, state: HostState) -> 
             )
             found.append(("disk-small", text))
     return tuple(found)
+
+
+def _unwatched(blueprint: Blueprint, state: HostState) -> Iterator[tuple[str, str]]:
+    for server in blueprint.servers:
+        if server.endpoint.port in state.unwatched and is_running(server, state, blueprint.manager):
+            text = (
+                f"{server.name} has lost the process that copies its nodes.conf, so after a power cut it may not start "
+                f"alone; shardwright restart {ENVIRONMENT} {server.seat.name}  starts a new one"
+            )
+            yield "nodes-conf-unwatched", text
 
 
 def _unprotected(state: HostState) -> Iterator[str]:
