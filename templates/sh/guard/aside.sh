@@ -21,23 +21,14 @@ keep_unless_covered() { # PORT of a replica
     keeps_none || (can_connect && is_covered "$1") || keep_aside "no primary is known to have all writes of this replica"
 }
 
-# Whether a primary has all that this disk has: it continues the same history, or has run since before the last write here.
-# A server that is held has no slots, or is a replica. Times are whole seconds.
 is_covered() { # PORT
     patience=1
     read_history
     find_members "$1"
-    while read -r where _; do
-        [ -n "$where" ] && ask_server "${where%:*}" "${where##*:}" && [ "$role $member $loading" = 'master yes 0' ] || continue
-        [ "$replid" != "$history" ] || return 0
-        since=$(($(date +%s) - complete))
-        [ "$since" -ge 0 ] && [ "$uptime" -gt $((since + 1)) ]
-        return
-    done <<EOF
-$shard
-EOF
-    return 1
+    ask_until leads_shard && covers "$replid" "$uptime" "$history" $(($(date +%s) - complete))
 }
+
+leads_shard() { [ "$role $member $loading" = 'master yes 0' ]; } # a server that is held has no slots, or is a replica
 
 # While there are sets of files aside, a process beside the server keeps them within their limit. `spare` is the set of this start.
 watch_aside() { # PORT
@@ -73,20 +64,16 @@ says() { printf '%s\n' "$said" | grep -qE "$1"; }
 # Drops the set of this start once it is clear that no full copy has replaced the data.
 judge_spare() { # PORT
     ask_self 'INFO replication' 'INFO stats' || return 0
-    if says '^-(NOAUTH|WRONGPASS|NOPERM)'; then
-        spare=''
-    elif says '^master_link_status:up'; then
-        resumed=$(awk '$1 == "rdb" { print $6 }' "$spare/facts" 2>/dev/null)
-        [ "$appendonly" = yes ] || ! says "^master_replid2?:${resumed:--}$" || drop_set "$spare" "no full copy was needed"
-        spare=''
-    elif says '^role:master' && says '^total_net_repl_input_bytes:0$'; then
-        online=$(printf '%s\n' "$said" | grep -c ',state=online,')
-        find_members "$1"
-        [ "$online" -gt 0 ] && [ "$online" -ge "$(printf '%s\n' "$shard" | grep -c slave)" ] || return 0
-        drop_set "$spare" "all replicas follow this primary"
-        spare=''
-    fi
+    find_members "$1"
+    history=$(awk '$1 == "rdb" { print $6 }' "$spare/facts" 2>/dev/null)
+    needed=$(needs_spare "$(fact says '^master_link_status:up')" "$(fact says "^master_replid2?:${history:--}$")" "$appendonly" \
+        "$(fact leads_uncopied)" "$(printf '%s\n' "$said" | grep -c ,state=online,)" "$(printf '%s\n' "$shard" | grep -c slave)")
+    if says '^role:master'; then reason='all replicas follow this primary'; else reason='no full copy was needed'; fi
+    [ "$needed" != no ] || drop_set "$spare" "$reason"
+    if [ "$needed" != unknown ] || says '^-(NOAUTH|WRONGPASS|NOPERM)'; then spare=''; fi
 }
+
+leads_uncopied() { says '^role:master' && says '^total_net_repl_input_bytes:0$'; }
 
 # Sets `surplus` to a set that is beyond the limit, and `reason`. A set that still shares all files with the server takes no room.
 # So it does not count. A run marks the sets that it has compared with the primary as `reported`.
@@ -113,16 +100,8 @@ choose_surplus() {
     [ "$free" -lt "$needed" ]
 }
 
-surplus_reason() { # SECONDS-SINCE-REPORTED|never middle|end KIB-OF-ALL-SETS KIB-FREE: prints why a set must go, if it must
-    if [ "$1" != never ] && [ "$1" -ge 259200 ]; then
-        echo 'they are 3 days old'
-    elif [ "$2" = middle ] && { [ "$1" != never ] || [ "$3" -gt "$4" ]; }; then
-        echo 'only the oldest and the newest set are kept'
-    fi
-}
-
-reported_since() ( # DIRECTORY: seconds since the set was both replaced and reported, or `never`
-    [ -f "$1/reported" ] || exec echo never
+reported_since() ( # DIRECTORY: seconds since the set was both replaced and reported, or -
+    [ -f "$1/reported" ] || exec echo -
     seconds=$(($(date +%s) - $(stat -c %Y "$1/facts" "$1/reported" | sort -n | tail -n 1)))
     [ "$seconds" -ge 0 ] || touch "$1/facts" "$1/reported" # the clock was set back
     echo "$seconds"

@@ -22,17 +22,11 @@ hand_over() { # never fails; it logs problems, and the stop continues
     tell "no replica in step took over: stopping without a handover"
 }
 
-# Sets `best`: the replica that is least behind this primary, if it is less than 16 MiB behind, and does not differ.
-# Those in the primary zone come first.
-# One that writes a new append-only file comes last: its copy may not be on its disk. Without a handover, it would be elected.
-choose_in_step() {
+choose_in_step() { # sets `best`
     best='' best_rank=0
     for where in $shard; do
         ask_server "${where%:*}" "${where##*:}" && [ "$role $follows $link $loading" = 'slave yes up 0' ] || continue
-        [ $((reached - offset)) -lt 16777216 ] && [ "$offset" -gt 0 ] || continue
-        rank=$offset
-        ! in_primary_zone "$where" || rank=$((offset + 33554432))
-        ! says '^aof_rewrite_(in_progress|scheduled):1' || rank=1
+        rank=$(successor_rank "$reached" "$offset" "$(fact says '^aof_rewrite_(in_progress|scheduled):1')" "$(fact in_primary_zone "$where")")
         [ "$rank" -gt "$best_rank" ] || continue
         if differs "$asked" "$where"; then
             tell "$where has other data than this server: it is not asked to take over"

@@ -50,11 +50,11 @@ has_links() { # DIRECTORY: whether it has all data files of the server
     done
 }
 
-# A former primary that has no writes of its own resyncs partially, and then remembers its former history.
+# After a partial resync, a former primary remembers its former history.
 judge_demotion() { # PORT
     [ -d "$cut_off" ] && says '^master_(link_status:up|sync_in_progress:1)' || return 0
     last_write=$(stat -c %Y "$cut_off/dump.rdb" "$cut_off"/appendonlydir/* 2>/dev/null | sort -n | tail -n 1)
-    if says '^master_(replid2:0+|sync_in_progress:1)$' && [ "${last_write:-0}" -ge $((whole_at - 3)) ]; then
+    if loses_writes "$(fact says '^master_(replid2:0+|sync_in_progress:1)$')" "${last_write:-0}" "$whole_at"; then
         name_set
         choose_aof
         data_facts "$cut_off" "$appendonly" >"$cut_off/facts" && : >"$cut_off/replaced" &&

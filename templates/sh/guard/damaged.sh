@@ -70,36 +70,26 @@ replace_refused() { # PORT
 move_damaged() {
     set_files_aside ||
         refuse data-dir-unwritable "the damaged files in $data can't be moved aside" "look at its file system, owner and mode"
-    tell "the data files are damaged ($damage), and $donor has data: they were moved to $kept"
+    tell "the data files are damaged ($damage), and $member_at has data: they were moved to $kept"
     choose_aof
 }
 
-find_donor() { # [ROLE]: sets `donor` to a member that has keys; otherwise `waits`, if one may still have some, and `outdated`
+find_donor() { # [ROLE]: sets `member_at` to a member that has keys; otherwise `waits`, if one may still have some, and `outdated`
     waits='' outdated=''
     read_disk
-    while read -r donor flags pong; do
-        if ! ask_server "${donor%:*}" "${donor##*:}"; then
-            case ,$flags, in *,master,*) ;; *) waits="$donor does not answer" ;; esac
-        elif [ "$loading" = 1 ]; then
-            waits="$donor is loading its data"
-        elif [ "$role" != "${1:-$role}" ] || fell_behind; then
-            [ "$filled" = no ] || outdated=$donor
-        elif [ "$filled" = yes ] && { [ "$member" = yes ] || [ "$follows" = yes ]; }; then
-            return 0
-        fi
-    done <<EOF
-$shard
-EOF
-    return 1
+    ask_until is_donor "$@"
 }
 
-# Whether the member is a replica of this server that has missed over 30 s of its writes. It takes a consent to let that one lead.
-fell_behind() {
-    [ "$follows" = yes ] || return 1
-    if [ "$age" -ge 0 ]; then
-        contact=$(($(date +%s) - age))
-    else # it has restarted
-        case ,$flags, in *,fail,*) contact=$((pong / 1000)) ;; *) return 1 ;; esac
-    fi
-    [ $((written - contact)) -gt 30 ]
+is_donor() { # [ROLE]
+    case $heard,$loading,$flags, in
+    said,1,*) waits="$member_at is loading its data" ;;
+    said,* | *,master,*) ;;
+    *) waits="$member_at does not answer" ;;
+    esac
+    [ "$heard $loading $filled $role" = "said 0 yes ${1:-$role}" ] || return 1
+    last_sign=$failed_at # if it has restarted
+    [ "$age" -lt 0 ] || last_sign=$(($(date +%s) - age))
+    standing=$(donor_standing "$follows" "$member" "$written" "$last_sign")
+    [ "$standing" != outdated ] || outdated=$member_at
+    [ "$standing" = donor ]
 }

@@ -8,17 +8,17 @@ restore_node_list() { # PORT
     ! refused_before || state=damaged
     { [ "$state" = damaged ] || { [ "$state" = lost ] && has_writes; }; } && can_connect || return 0
     start=$(ticks)
-    while list=$(ask_pods "$1" | list_of_peers "$1") && verdict=${list%%"$newline"*} && [ "$verdict" = unclear ]; do
+    while list=$(ask_pods "$1" | list_of_peers "$1") && consensus=${list%%"$newline"*} && [ "$consensus" = unclear ]; do
         [ $(($(ticks) - start)) -lt $((limit * 100)) ] || break
         tell_once "$nodes is $state; waiting, at most $limit s, until the other servers agree on this node"
         nap 1
     done
-    if [ "$verdict" = listed ]; then
+    if [ "$consensus" = listed ]; then
         keep_aside "$nodes is $state"
         [ ! -e "$nodes" ] || cp "$nodes" "$nodes.damaged" || unusable "$nodes can't be copied"
         printf '%s\n' "$list" | sed 1d | write_nodes || unusable "$nodes can't be written"
         tell "$nodes was $state: it was made again from the lists of the other servers"
-    elif [ "$state" = damaged ] && { [ "$verdict" = replaced ] || ! has_writes; }; then
+    elif [ "$state" = damaged ] && { [ "$consensus" = replaced ] || ! has_writes; }; then
         ! has_writes || set_files_aside || unusable "its files can't be moved aside"
         mv -f "$nodes" "$nodes.damaged" || unusable "$nodes can't be moved"
         tell "$nodes is damaged, and no server expects this node back: starting as a new one; data files stay in $data/aside"

@@ -8,9 +8,9 @@ drop_unreadable_copy() { # DIRECTIVES [--sentinel]: fails if there was nothing t
     [ -s "$copied" ] || return 1
     { echo 'port 0' && { [ $# = 1 ] || echo 'sentinel resolve-hostnames yes'; } && learned_lines "$1"; } >"$run/trial.conf" || return 1
     shift
-    verdict=$(cd "$run" && timeout 5 "$server" "$run/trial.conf" "$@" 2>&1 | grep -c 'FATAL CONFIG FILE ERROR')
+    errors=$(cd "$run" && timeout 5 "$server" "$run/trial.conf" "$@" 2>&1 | grep -c 'FATAL CONFIG FILE ERROR')
     rm -f "$run/trial.conf"
-    [ "$verdict" != 0 ] && mv -f "$copied" "$copied.damaged" || return 1
+    [ "$errors" != 0 ] && mv -f "$copied" "$copied.damaged" || return 1
     tell "$copied can't be read: starting without it; it is kept as $copied.damaged"
 }
 

@@ -4,8 +4,8 @@
 # A primary with intact files leads, unless it was replaced, or a replica is known to have newer data. The more writes its disk
 # may lack, the longer it waits for members that it can't see.
 #
-# These functions read only their arguments, change nothing, and print one word. Facts are yes or no; a number that is not known
-# is `-`. tests/unit/guard has the table of states, which also runs through the rule of a deploy.
+# These functions read only their arguments, change nothing, and print their answer. Facts are yes or no; a number that is not
+# known is `-`. tests/unit/guard has their tables. That of the states also runs through the rule of a deploy.
 
 # Prints what the disk of a primary may lack:
 #   whole     nothing: it has ended in order
@@ -38,6 +38,49 @@ overtaken_copy() (
     whole | synced | recent) echo partial ;;
     *) echo "$own" ;;
     esac
+)
+
+# Succeeds if this disk has got writes since the last sign of a replica.
+was_left_behind() (
+    own=$1 written=$2 last_sign=$3
+    [ "$last_sign" != - ] && [ "$own" != none ] && [ "$own" != whole ] && [ "$last_sign" -lt "$written" ]
+)
+
+# Prints the standing of a replica that does not answer. See `decide`.
+silent_standing() (
+    own=$1 written=$2 failed_at=$3 heard=$4
+    ! was_left_behind "$own" "$written" "$failed_at" || exec echo older
+    case $own,$failed_at,$heard in
+    recent,[0-9]*) echo older ;; # it takes a node timeout to mark it as failed; by then, an append-only file has all that it had
+    *,refused) echo stopped ;;
+    *) echo silent ;;
+    esac
+)
+
+# Prints the standing of a server under Sentinels that does not follow this one; or `compare`, if it counts as a replica.
+outsider_standing() (
+    own=$1 role=$2 link=$3 has_keys=$4 has_copied=$5
+    case $own,$role,$link,$has_keys,$has_copied in
+    none,slave,down,* | outdated,slave,down,*) echo compare ;; # it has missed a failover, and may still have more than this disk
+    none,*,*,yes,*) echo unsettled ;;
+    *,master,*,yes) echo silent ;;
+    *) echo older ;;
+    esac
+)
+
+# Prints by what a replica can be compared with the disk: offset, time, or nothing. Offsets go on counting after a failover or a
+# restart, so they also fit a later snapshot of another history.
+measure_for() (
+    own=$1 own_history=$2 written=$3 history=$4 saved_at=$5 has_had_link=$6 clock=$7
+    if [ "$history" = "$own_history" ]; then
+        echo offset
+    elif [ "$has_had_link" = yes ] && [ "$written" -gt $((clock + 1)) ]; then
+        echo nothing
+    elif [ "$own" = partial ] && [ "$own_history" != - ] && [ "$saved_at" != - ] && [ "$saved_at" -gt "$written" ]; then
+        echo offset
+    else
+        echo time
+    fi
 )
 
 # Succeeds if a replica that answers may have writes that the disk lacks, and has all others.
@@ -178,4 +221,62 @@ hold_for() (
     replica,yes,yes) echo unsynced ;;
     *) echo free ;;
     esac
+)
+
+# Prints a number that is higher for a better successor at a planned stop; 0 for a replica that is 16 MiB behind.
+successor_rank() (
+    primary_offset=$1 offset=$2 rewrites=$3 in_primary_zone=$4
+    [ $((primary_offset - offset)) -lt 16777216 ] && [ "$offset" -gt 0 ] || exec echo 0
+    case $rewrites,$in_primary_zone in
+    yes,*) echo 1 ;; # its copy may not be on its disk; but without a handover, it would be elected
+    no,yes) echo $((offset + 33554432)) ;;
+    *) echo "$offset" ;;
+    esac
+)
+
+# Prints what a member that has keys is to a server with damaged files: donor, outdated (it takes a consent), or stranger.
+donor_standing() (
+    follows=$1 in_shard=$2 written=$3 last_sign=$4
+    if [ "$follows" = yes ] && [ "$last_sign" != - ] && [ $((written - last_sign)) -gt 30 ]; then
+        echo outdated
+    elif [ "$follows" = yes ] || [ "$in_shard" = yes ]; then
+        echo donor
+    else
+        echo stranger
+    fi
+)
+
+# Succeeds if a primary has all that a replica's disk has: it continues the same history, or has run since before the last write.
+covers() (
+    history=$1 uptime=$2 disk_history=$3 disk_age=$4
+    [ "$history" != "$disk_history" ] || return 0
+    [ "$disk_age" -ge 0 ] && [ "$uptime" -gt $((disk_age + 1)) ] # times are whole seconds
+)
+
+# Succeeds if a demoted primary may lose writes that only it has. One without such writes resyncs partially.
+loses_writes() (
+    takes_full_copy=$1 written=$2 in_step_at=$3
+    [ "$takes_full_copy" = yes ] && [ "$written" -ge $((in_step_at - 3)) ]
+)
+
+# Prints whether the set of files that this start has kept aside is needed: yes, no, or unknown as yet.
+needs_spare() (
+    linked=$1 resumed=$2 appendonly=$3 # a replica has resumed if it is in the history of that set's snapshot
+    leads_uncopied=$4 online=$5 replicas=$6
+    case $linked,$resumed,$appendonly,$leads_uncopied in
+    yes,no,* | yes,yes,yes,*) echo yes ;;
+    yes,*) echo no ;;
+    *,yes) if [ "$online" -gt 0 ] && [ "$online" -ge "$replicas" ]; then echo no; else echo unknown; fi ;;
+    *) echo unknown ;;
+    esac
+)
+
+# Prints why a set of files aside must go, if it must. Its position among the sets is middle or end.
+surplus_reason() (
+    since_report=$1 position=$2 taken_kib=$3 free_kib=$4
+    if [ "$since_report" != - ] && [ "$since_report" -ge 259200 ]; then
+        echo 'they are 3 days old'
+    elif [ "$position" = middle ] && { [ "$since_report" != - ] || [ "$taken_kib" -gt "$free_kib" ]; }; then
+        echo 'only the oldest and the newest set are kept'
+    fi
 )

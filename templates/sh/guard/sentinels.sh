@@ -49,15 +49,12 @@ look_around() { # PORT
 }
 
 judge_outsider() { # ADDRESS:PORT of a server that does not follow this one, after `ask_server`
-    if [ "$role $link" = 'slave down' ] && { [ "$own_copy" = none ] || [ "$own_copy" = outdated ]; }; then
-        judge_replica "$1" - # it has missed a failover, and may still have more than this disk
-    elif [ "$own_copy $filled" = 'none yes' ]; then
-        add_standing unsettled "$1" 'has data, and does not follow this server'
-    elif [ "$role" = master ] && says '^total_net_repl_input_bytes:[1-9]'; then
-        add_standing silent "$1" 'has been promoted, and the Sentinels do not name it yet'
-    else
-        add_standing older "$1" ''
-    fi
+    case $(outsider_standing "$own_copy" "$role" "$link" "$filled" "$(fact says '^total_net_repl_input_bytes:[1-9]')") in
+    compare) judge_replica "$1" ;;
+    unsettled) add_standing unsettled "$1" 'has data, and does not follow this server' ;;
+    silent) add_standing silent "$1" 'has been promoted, and the Sentinels do not name it yet' ;;
+    older) add_standing older "$1" '' ;;
+    esac
 }
 
 follow_successor() {

@@ -85,42 +85,34 @@ add_standing() { # STANDING WHO WHY: adds it to `standings`, and to the texts fo
     case $1 in electable) passed_over="$passed_over; older: $2" ;; *) passed_over="$passed_over; $1: $2" ;; esac
 }
 
-# Asks each line of `shard` once. Sets `best` to the newest of the replicas that are newer than the disk.
-ask_members() {
+ask_until() { # COMMAND...: asks one line of `shard` after the other, until the command succeeds for that member
     while read -r member_at flags pong; do
         [ -n "$member_at" ] || continue
         failed_at=-
         case ,$flags, in *,fail,*) failed_at=$((pong / 1000)) ;; esac
         ask_server "${member_at%:*}" "${member_at##*:}"
-        # A node that nodes.conf lists as a primary without slots is only perhaps a replica.
-        case $role,$follows,$flags, in slave,yes,* | *,*,master,*) ;; *) doubt=yes ;; esac
-        case $heard,$flags, in
-        said,*) judge_answer "$member_at" "$failed_at" ;;
-        *,master,*) ;;
-        *) judge_silence "$member_at" "$failed_at" ;;
-        esac
+        ! "$@" || return 0
     done <<EOF
 $shard
 EOF
-    [ -z "$best" ] || doubt=yes
+    return 1
 }
 
-was_left_behind() { # TIME of the last sign of a replica: whether this disk has got writes since
-    [ "$1" != - ] && [ "$own_copy" != none ] && [ "$own_copy" != whole ] && [ "$1" -lt "$written" ]
+ask_members() { ask_until judge_member || :; } # sets `best` to the newest of the replicas that are newer than the disk
+
+judge_member() { # always fails, so that all are asked
+    # A node that nodes.conf lists as a primary without slots is only perhaps a replica.
+    case $role,$follows,$flags, in slave,yes,* | *,*,master,*) ;; *) doubt=yes ;; esac
+    [ "$heard" != refused ] || words='nobody listens'
+    case $heard,$flags, in
+    said,*) judge_answer "$member_at" ;;
+    *,master,*) ;;
+    *) add_standing "$(silent_standing "$own_copy" "$written" "$failed_at" "$heard")" "$member_at" "does not answer${words:+: $words}" ;;
+    esac
+    return 1
 }
 
-judge_silence() { # ADDRESS:PORT FAILED-AT
-    # It takes a node timeout to mark a replica as failed. By then, an append-only file has all that the replica had.
-    if was_left_behind "$2" || { [ "$own_copy" = recent ] && [ "$2" != - ]; }; then
-        add_standing older "$1" ''
-    elif [ "$heard" = refused ]; then
-        add_standing stopped "$1" 'does not answer: nobody listens'
-    else
-        add_standing silent "$1" "does not answer${words:+: $words}"
-    fi
-}
-
-judge_answer() { # ADDRESS:PORT FAILED-AT, after `ask_server`
+judge_answer() { # ADDRESS:PORT, after `ask_server`
     if [ "$holder" != - ] && [ "$holder" != "$me" ]; then
         heir=$holder
         add_standing successor "$1" ''
@@ -128,33 +120,33 @@ judge_answer() { # ADDRESS:PORT FAILED-AT, after `ask_server`
         add_standing loading "$1" 'is loading its data'
     elif [ "$role $follows" != 'slave yes' ]; then
         judge_outsider "$1"
-    elif [ "$written" -gt $(($(date +%s) + 1)) ] && [ "$replid" != "$disk_id" ] && [ "$age" -ge 0 ]; then
-        add_standing silent "$1" "can't be compared with this disk: its last write lies in the future by this host's clock"
     else
-        judge_replica "$1" "$2"
+        judge_replica "$1"
     fi
 }
 
-judge_replica() { # ADDRESS:PORT FAILED-AT, after `ask_server`. An offset below 2 means that it has no place in a history.
-    heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$2
+judge_replica() { # ADDRESS:PORT, after `ask_server`. An offset below 2 means that it has no place in a history.
+    heard_at=- saved_at=- offset_lead=- contact_lead=- last_sign=$failed_at
     if [ "$age" -ge 0 ] && [ "$offset" -gt 1 ]; then
         heard_at=$(($(date +%s) - age)) contact_lead=$(($(date +%s) - age - written))
     elif [ "$mode $filled" = 'sentinel yes' ]; then
         saved_at=$(ask_saved_at "$1")
         last_sign=$saved_at
     fi
-    if [ "$replid" = "$disk_id" ]; then
-        offset_lead=$((offset - disk_offset))
-    elif [ "$own_copy" = partial ] && [ -n "$disk_id" ] && [ "$saved_at" != - ] && [ "$saved_at" -gt "$written" ]; then
-        offset_lead=$((offset - disk_offset)) # offsets go on counting after a failover or a restart
-    fi
-    if ! is_newer "$own_copy" "$filled" "$offset_lead" "$contact_lead" "$(fact was_left_behind "$last_sign")"; then
+    case $(measure_for "$own_copy" "${disk_id:--}" "$written" "$replid" "$saved_at" "$(fact test "$age" -ge 0)" "$(date +%s)") in
+    offset) offset_lead=$((offset - disk_offset)) ;;
+    nothing)
+        add_standing silent "$1" "can't be compared with this disk: its last write lies in the future by this host's clock"
+        return 0
+        ;;
+    esac
+    if ! is_newer "$own_copy" "$filled" "$offset_lead" "$contact_lead" "$(fact was_left_behind "$own_copy" "$written" "$last_sign")"; then
         if [ "$heard_at" = - ]; then add_standing older "$1" ''; else add_standing electable "$1" ''; fi
         return 0
     fi
     add_standing newer "$1" ''
-    rank=$(rank_of "$2" "$heard_at" "$saved_at")
+    rank=$(rank_of "$failed_at" "$heard_at" "$saved_at")
     [ -z "$best" ] || is_ahead "$replid" "$offset" "$rank" "$best_id" "$best_offset" "$best_rank" || return 0
     best=$1 best_id=$replid best_offset=$offset best_rank=$rank best_heard_at=$heard_at
-    best_size=$size best_alive=$alive best_gone=$gone
+    best_size=$size best_alive=$alive best_gone=$gone doubt=yes
 }

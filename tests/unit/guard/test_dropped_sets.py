@@ -6,10 +6,9 @@ import time
 import pytest
 from tests.unit.guard.functions import run
 
-FILES = ("disk.sh", "guard/aside.sh")
+FILES = ("disk.sh", "guard/basics.sh", "guard/rule.sh", "guard/aside.sh")
 DAY = 86_400
 PLENTY = 1_000_000
-EXPIRED, IN_THE_MIDDLE = "they are 3 days old", "only the oldest and the newest set are kept"
 ONE_ROUND = r"""
 data=$1 free_kib=$2 said=$3 spare=$4 appendonly=$5 member=$6
 rdb=$data/dump.rdb unsynced=$data/unsynced naps=0
@@ -53,21 +52,6 @@ def add_set(data, name, reported=None, replaced=30):
 def sets_after_a_round(data, free=PLENTY, info="loading:0", spare="", appendonly="no", member="yes"):
     run(FILES, ONE_ROUND, data, free, info.replace(" ", "\n"), spare, appendonly, member)
     return "".join(sorted(file.parent.name for file in data.glob("aside/*/dump.rdb")))
-
-
-@pytest.mark.parametrize(
-    ("since_report", "position", "taken", "free", "reason"),
-    [
-        ("never", "end", 101, 100, ""),
-        ("never", "middle", 100, 100, ""),
-        ("never", "middle", 101, 100, IN_THE_MIDDLE),
-        (0, "middle", 1, 100, IN_THE_MIDDLE),
-        (3 * DAY - 1, "end", 101, 100, ""),
-        (3 * DAY, "end", 1, 100, EXPIRED),
-    ],
-)
-def test_why_a_set_must_go(since_report, position, taken, free, reason):
-    assert run(FILES, 'surplus_reason "$@"', since_report, position, taken, free) == reason
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -40,15 +40,6 @@ outcome() {{
     case $action in elect | promote) echo "$action ${{best%:*}}" ;; *) echo "$action" ;; esac
 }}
 """
-HOLDS = {
-    "replica no no": "empty",
-    "replica no yes": "empty",
-    "replica yes yes": "unsynced",
-    "replica yes no": "free",
-    "primary yes yes": "free",
-    "stranger no no": "stranger",
-}
-"""The role, whether it has data, and whether others would elect an unsynced replica; then how the server is held."""
 
 
 @dataclass(frozen=True)
@@ -94,7 +85,17 @@ def read_states() -> Iterator[State]:
         yield State(f"{primary}: {members}", persistence, values, peers, guard, deploy, comment)
 
 
+def read_judgements() -> dict[str, dict[str, str]]:
+    """For each function, its answer by its arguments."""
+    judgements: dict[str, dict[str, str]] = {}
+    for block in Path(__file__).with_name("judgements.txt").read_text().split("\n\n")[1:]:
+        heading, *rows = block.splitlines()
+        judgements[heading.partition(":")[0]] = dict(row.split(" | ") for row in rows)
+    return judgements
+
+
 STATES = [*read_states()]
+JUDGEMENTS = read_judgements()
 
 
 def answer_of(peer: Peer, state: State) -> str:
@@ -136,14 +137,17 @@ def call_of(state: State) -> str:
     return "\n".join(lines)
 
 
-def first_mistake(rule: str, shell: str = "sh") -> str:
+def first_mistake(rule: str, shell: str = "sh", functions: Iterable[str] = JUDGEMENTS) -> str:
     """The first row for which the guard does something else with this rule, or prints an error; empty if there is none."""
 
     def check(call: str, wanted: str, text: str) -> str:
         return f'found=$(exec 2>&1; {call})\n[ "$found" = "{wanted}" ] || {{ echo "{text}: $found"; exit; }}'
 
     script = ["set -u", f". '{PARTS}/basics.sh'", rule, f". '{PARTS}/consent.sh'", f". '{PARTS}/shard.sh'"]
-    script += [check(f"hold_for {facts}", hold, facts) for facts, hold in HOLDS.items()]
+    for function in functions:
+        for facts, answer in JUDGEMENTS.get(function, {}).items():
+            call = f"{function} {facts}"
+            script.append(check(f'word=$({call}) && echo "${{word:-succeeds}}" || echo fails', answer, call))
     for mode, part in (("sentinel", "sentinels.sh"), ("cluster", "cluster.sh")):
         script += [f"mode={mode}", f". '{PARTS}/{part}'", WORLD]
         script += [check(call_of(state), state.guard, state.text) for state in STATES if state.mode == mode]
@@ -216,4 +220,4 @@ def broken_rules(function: str) -> Iterator[tuple[str, str]]:
 def test_the_table_notices_each_broken_decision(function: str) -> None:
     rules = [*broken_rules(function)]
     assert len(rules) >= 2
-    assert [change for rule, change in rules if not first_mistake(rule)] == []
+    assert [change for rule, change in rules if not first_mistake(rule, functions=[function])] == []
