@@ -51,11 +51,6 @@ seal_files() { write_file "$1/.shardwright-sealed" "$(list_files "$1")"; } # DAT
 
 list_files() (cd "$1" && stat -c '%s %i %Y %n' dump.rdb appendonly.aof appendonlydir/* 2>/dev/null) # DATA
 
-needs_reading() { # DATA. Up to 16 MiB take no time, so they are always read.
-    [ ! -e "$1/.shardwright-running" ] && [ "$(list_files "$1")" = "$(cat "$1/.shardwright-sealed" 2>/dev/null)" ] || return 0
-    list_files "$1" | awk '{ bytes += $1 } END { exit (bytes > 16777216) }'
-}
-
 # If nodes.conf is empty or all zeros, prints the copy that `watch_nodes` has made since the last start.
 synced_nodes() { # DATA
     [ -f "$1/nodes.conf" ] && [ -f "$1/.shardwright-nodes" ] && [ -f "$1/.shardwright-running" ] || return 1

@@ -3,7 +3,7 @@
 
 # An address may come long after the boot (DHCP). A server that can't bind to it would end.
 await_address() {
-    bound=${inside:-$address} tries=900
+    tries=900
     until has_address; do
         tell_once "waiting, at most 90 s: this host does not have the address $bound yet"
         [ $((tries -= 1)) -gt 0 ] || return 0
@@ -12,7 +12,6 @@ await_address() {
 }
 
 keeps_address() { # before a stop; says so if the server can no longer be reached
-    bound=${inside:-$address}
     [ "$platform" = hosts ] && ! has_address || return 0
     can_connect && talk "$address" "$asked" PING && return 0
     tell "this host no longer has the address $bound: stopping without a handover; hint: order the service that provides it \
@@ -20,7 +19,8 @@ before this one: shardwright explain host"
     return 1
 }
 
-has_address() {
+has_address() { # sets `bound`
+    bound=${inside:-$address}
     case $bound in
     127.* | ::1 | 0.0.0.0 | ::) return 0 ;;
     *:*) # /proc has all 32 digits; flag 40: not usable yet

@@ -11,6 +11,8 @@ refuse() { # CODE WHAT-IS HINT
     exit 78
 }
 
+unwritable() { refuse "${2:-data}-dir-unwritable" "$1 can't be written" "look at its file system, owner and mode"; } # PATH [config]
+
 tell() { printf 'shardwright-guard: %s\n' "$1" >&2; }
 
 tell_once() { # MESSAGE: prints it, unless it repeats the previous one

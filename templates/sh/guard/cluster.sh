@@ -5,50 +5,24 @@ is_replica() { grep -qs 'myself,slave' "$nodes"; }
 
 is_member() { [ -s "$nodes" ] && awk '$3 ~ /myself/ && ($3 ~ /slave/ || NF > 8) { found = 1 } END { exit !found }' "$nodes"; }
 
-# Reads nodes.conf. Sets `me`, and `slot`: the first slot of this node. If the node is a primary with slots, prints a line for each
-# replica: address:port, flags, and time of its last answer in milliseconds. It also prints nodes without slots and without a primary,
+# Reads nodes.conf. Sets `me`; `slot`, the first slot of its shard; and `shard`, with a line for each other member, the primary first:
+# address:port, flags, and time of its last answer in milliseconds. A primary also gets nodes without slots and without a primary,
 # because a replica that was attached in the last second looks like this. A node without an address has left the cluster.
-# A primary that imports its first slot has keys, too. Its replicas are printed, and `slot` is empty.
-read_shard() {
+# A shard without slots has no lines, unless it imports its first one. Then it has keys, and `slot` is empty.
+find_members() { # PORT
     shard=$(awk "$place_of"'
-        NF < 8 || $1 == "vars" { next }
-        $3 ~ /myself/ { me = $1; if (NF > 8 && $9 !~ /^\[/) { slots = 1; slot = $9 + 0 } else slots = $3 ~ /master/ && /-<-/; next }
-        $3 ~ /noaddr|handshake/ || $2 ~ /^:/ || ($3 ~ /master/ && NF > 8) { next }
-        { of[++count] = $4; line[count] = place_of($2) " " $3 " " $6 }
-        END { print me, slot; if (slots) for (n = 1; n <= count; n++) if (of[n] == me || of[n] == "-") print line[n] }' "$nodes" 2>/dev/null)
-    split_shard
-}
-
-# The same for a replica: `slot` is the first slot of its primary. The lines are those of its primary, then of the other replicas.
-read_shard_of_replica() {
-    shard=$(awk "$place_of"'
-        NR == FNR { if ($3 ~ /myself/) { me = $1; primary = $4 } next }
-        $1 == primary && NF > 8 { slot = $9 + 0 }
-        $1 == me || $3 ~ /noaddr|handshake/ || $2 ~ /^:/ { next }
-        $1 == primary || $4 == primary { sub(/master/, "slave", $3); line = "\n" place_of($2) " " $3 " " $6 }
-        $1 == primary { lines = line lines }
-        $1 != primary && $4 == primary { lines = lines line }
-        END { print me " " slot (slot == "" ? "" : lines) }' "$nodes" "$nodes")
-    split_shard
-}
-
-find_members() { # PORT: sets `shard`, whichever role this server has
-    if is_replica; then read_shard_of_replica; else read_shard; fi
-    [ "$platform" = hosts ] || find_pods "$1"
-}
-
-# If the Services were made again, nobody answers at the addresses in nodes.conf. Ask the other pods of the shard.
-find_pods() { # PORT
-    [ -n "$shard" ] && ! grep myself "$nodes" | grep -qF " $(setting cluster-announce-ip):" || return 0
-    # shellcheck disable=SC3028  # the container has it in its environment
-    pod=$(printf %s "$HOSTNAME" | tr 'a-z-' 'A-Z_')
-    shard=$(env | sed -n "/^${pod}_SERVICE_HOST=/d; s/^${pod%_*}_[0-9]*_SERVICE_HOST=\(.*\)/\1:$1 slave 0/p")
-}
-
-split_shard() {
+        NR == FNR { if ($3 ~ /myself/) { me = $1; primary = $3 ~ /slave/ ? $4 : $1; leads = $3 !~ /slave/ } next }
+        $1 == primary && NF > 8 { if ($9 !~ /^\[/) slot = $9 + 0; has_keys = $9 !~ /^\[/ || $0 ~ /-<-/ }
+        NF < 8 || $1 == me || $3 ~ /noaddr|handshake/ || $2 ~ /^:/ { next }
+        !leads { sub(/master/, "slave", $3) }
+        { line = "\n" place_of($2) " " $3 " " $6 }
+        $1 == primary { lines = line lines; next }
+        $4 == primary || (leads && $4 == "-" && NF == 8) { lines = lines line }
+        END { print me " " slot (has_keys ? lines : "") }' "$nodes" "$nodes" 2>/dev/null)
     me=${shard%%"$newline"*}
     slot=${me#* } me=${me% *}
     shard=$(printf '%s\n' "$shard" | sed 1d)
+    [ "$platform" = hosts ] || find_pods "$1"
 }
 
 look_around() { ask_members; }
@@ -103,8 +77,8 @@ follow() { # ID
         $1 == me { print $1, $2, "myself,slave", heir, $5, $6, $7, $8; next }
         $1 == heir { $3 = "master"; $4 = "-"; print $0 slots; next }
         $4 == me { $4 = heir }
-        { print }' "$nodes" "$nodes") && printf '%s\n' "$swapped" | write_nodes && return 0
-    refuse data-dir-unwritable "$nodes can't be written" "look at its file system, owner and mode"
+        { print }' "$nodes" "$nodes") && write_as_user "$nodes" "$swapped" && return 0
+    unwritable "$nodes"
 }
 
 imports() { grep -qs 'myself,master.*-<-' "$nodes"; }
@@ -113,8 +87,8 @@ imports() { grep -qs 'myself,master.*-<-' "$nodes"; }
 # new epoch. With that epoch, it would win back all its old slots, and its successor would drop the newer data.
 stop_importing() {
     imports || return 0
-    unmarked=$(sed 's/ \[[0-9]*-<-[0-9a-f]*]//g' "$nodes") && printf '%s\n' "$unmarked" | write_nodes && return 0
-    refuse data-dir-unwritable "$nodes can't be written" "look at its file system, owner and mode"
+    unmarked=$(sed 's/ \[[0-9]*-<-[0-9a-f]*]//g' "$nodes") && write_as_user "$nodes" "$unmarked" && return 0
+    unwritable "$nodes"
 }
 
 majority() {

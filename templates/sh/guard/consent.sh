@@ -4,15 +4,13 @@
 # A consent is for the start that waits now. But its mark lies in the data directory: it may stay unused, or return with an older
 # copy of that directory. So the time of the mark counts, by this host's clock even on NFS.
 allow() { # PORT
-    paths "$1"
     check_owner
     if server_runs; then # only root can see that of a server in systemd's sandbox
         as_user rm -f "$allowed"
         tell "the server on port $1 is running, so there is nothing to allow; if a later start waits, run this again then"
         return 0
     fi
-    as_user touch -d "@$(date +%s)" "$allowed" ||
-        refuse data-dir-unwritable "$allowed can't be written" "look at its file system, owner and mode"
+    as_user touch -d "@$(date +%s)" "$allowed" || unwritable "$allowed"
     tell "the server on port $1 may start once with the data on this disk, within 10 minutes"
 }
 

@@ -34,7 +34,7 @@ replace_damaged() { # PORT
     damage=$(data_damage "$data" "$appendonly" "$server" "$(data_settings "$conf")")
     [ -n "$damage" ] || return 0
     start=$(ticks)
-    until find_donor; do
+    until find_donor ''; do
         if [ -z "$waits" ] || is_allowed || [ $(($(ticks) - start)) -ge $((limit * 100)) ]; then
             keep_damaged "$1"
             return 0
@@ -58,15 +58,6 @@ has_empty_base() ( # DATA
     [ -f "$base" ] && [ ! -s "$base" ]
 )
 
-# Nobody can move files in a container that does not start. So files that `ask` would refuse go aside if a primary has the data.
-replace_refused() { # PORT
-    damage=$({ check_aof_parts && check_aof_on; } 2>&1) && return 0
-    damage=${damage#*] } empty=''
-    damage=${damage%%: the server would*}
-    can_connect && find_members "$1" && find_donor master || return 0
-    move_damaged
-}
-
 move_damaged() {
     set_files_aside ||
         refuse data-dir-unwritable "the damaged files in $data can't be moved aside" "look at its file system, owner and mode"
@@ -74,13 +65,13 @@ move_damaged() {
     choose_aof
 }
 
-find_donor() { # [ROLE]: sets `member_at` to a member that has keys; otherwise `waits`, if one may still have some, and `outdated`
+find_donor() { # ROLE or '': sets `member_at` to a member that has keys; otherwise `waits`, if one may still have some, and `outdated`
     waits='' outdated=''
     read_disk
     ask_until is_donor "$@"
 }
 
-is_donor() { # [ROLE]
+is_donor() { # ROLE or ''
     case $heard,$loading,$flags, in
     said,1,*) waits="$member_at is loading its data" ;;
     said,* | *,master,*) ;;

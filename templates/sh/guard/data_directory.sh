@@ -31,11 +31,6 @@ export_of() { # DIRECTORY: SERVER:/PATH on NFS, else nothing
         END { if (type ~ /^nfs/) { sub(/\/$/, "", source); print source substr(dir, longest + 1) } }' /proc/self/mounts
 }
 
-write_mark() {
-    write_as_user "$data/$marker" "$mark${place:+$newline$place}" ||
-        refuse data-dir-unwritable "$data can't be written" "look at its file system, owner and mode"
-}
-
 check_owner() {
     read_mark
     [ "${found:-$mark}" = "$mark" ] ||
@@ -44,34 +39,4 @@ check_owner() {
     [ "${was:-$place}" = "$place" ] ||
         refuse data-dir-moved "$data lies on ${place:-a local disk}, and its mark says $was" \
             "mount $was there again; or, if you moved the data: deploy with --data allow=adopts-mount"
-}
-
-# Tests the directory as the user of the server: write, sync, rename, lock, read and remove a file.
-check_use() {
-    # shellcheck disable=SC2016  # expanded by the inner shell
-    said=$(as_user sh -c 'f=$1/.shardwright-probe
-        echo probe | cat >"$f.new" && sync -d "$f.new" && mv -f "$f.new" "$f" || exit 1
-        ! command -v flock >/dev/null || flock -n "$f" true || { echo "it can not be locked"; exit 1; }
-        [ "$(cat "$f")" = probe ] || { echo "it does not read back"; exit 1; }
-        rm -f "$f"' sh "$data" 2>&1) && return 0
-    unusable "$said"
-}
-
-adopt() { # PORT
-    paths "$1"
-    check_mark
-    check_owner
-    check_use
-    [ "$found" ] && [ "$was" = "$place" ] || write_mark
-    share_copy
-    [ -f "$expected" ] && return 0
-    write_file "$expected" "$mark" 022 ||
-        refuse config-dir-unwritable "$config_root can't be written" "look at its file system, owner and mode"
-}
-
-moved() { # PORT
-    paths "$1"
-    check_mark
-    read_mark
-    [ "$found" != "$mark" ] || write_mark
 }

@@ -35,12 +35,9 @@ server_runs() { # sets `pid`. In a container, the guard itself has the process I
 }
 
 check_aof_on() {
-    if [ "$appendonly" = yes ]; then
-        [ -s "$manifest" ] || [ -s "$data/appendonly.aof" ] || ! [ -s "$rdb" ] ||
-            refuse aof-ignores-rdb "$rdb holds a data set, and $conf says appendonly yes, which ignores it: \
-the server would start empty" \
-                "deploy again: it lets the newest copy lead, and makes a new append-only file"
-    fi
+    [ "$appendonly" = yes ] && [ -s "$rdb" ] && [ ! -s "$manifest" ] && [ ! -s "$data/appendonly.aof" ] || return 0
+    refuse aof-ignores-rdb "$rdb holds a data set, and $conf says appendonly yes, which ignores it: the server would start empty" \
+        "deploy again: it lets the newest copy lead, and makes a new append-only file"
 }
 
 # A cluster replica of Valkey 9 resumes the replication stream in database 0, whichever database its snapshot names. It would
@@ -56,5 +53,5 @@ EOF
     {
         dd if=/dev/zero of="$rdb" bs=1 seek=$(($(stat -c %s "$rdb") - 8)) count=8 conv=notrunc && sync -d "$rdb" &&
             printf '\377\377\377\377' | dd of="$rdb" bs=1 seek="$begin" count=$((end - begin)) conv=notrunc
-    } 2>/dev/null || refuse data-dir-unwritable "$rdb can't be written" "look at its file system, owner and mode"
+    } 2>/dev/null || unwritable "$rdb"
 }

@@ -5,13 +5,8 @@
 # of a server that clients have emptied.
 lacks_data() {
     ! lacks_aof || return 0
-    if [ "$appendonly" != yes ]; then
-        ! has_content "$rdb"
-    elif [ -s "$manifest" ]; then
-        for part in $(aof_files "$data"); do ! has_content "$data/$part" || return 1; done
-    else
-        ! has_content "$data/appendonly.aof"
-    fi
+    if [ "$appendonly" = yes ]; then parts=$(aof_files "$data"); else parts=dump.rdb; fi
+    for part in $parts; do ! has_content "$data/$part" || return 1; done
 }
 
 # A deploy lets a server without an append-only file start from its snapshot. Unless a normal stop has saved that, it is old.
@@ -53,8 +48,7 @@ choose_hold() {
 elects_unsynced() { [ "$mode" = sentinel ] || [ "$(setting cluster-replica-validity-factor)" = 0 ]; }
 
 hold_empty() {
-    { : >"$unsynced" && sync -d "$data"; } ||
-        refuse data-dir-unwritable "$unsynced can't be written" "look at its file system, owner and mode"
+    { : >"$unsynced" && sync -d "$data"; } || unwritable "$unsynced"
     held=$feeds_nobody$newline$unelectable
     if ! can_connect; then
         tell "this replica has no data, and this host has no $client: it can't be elected until a deploy releases it"
@@ -91,25 +85,6 @@ start_releaser() {
 releaser_rule() { # PASSWORD
     echo "user shardwright:guard on #$(printf %s "$1" | sha256sum | cut -c -64) +echo +info +config|get +config|set +acl|deluser"
 }
-
-# Only those who can read a server's configuration know it.
-shared_password() { grep -E '^(requirepass|masterauth|user) ' "$conf" | sha256sum | cut -c -64; }
-
-ask_saved_at() ( # ADDRESS:PORT of a held replica: prints when its files got their last write, by our clock; or -
-    secret="shardwright:guard $(shared_password)"
-    talk "${1%:*}" "${1##*:}" 'CONFIG GET repl-diskless-sync-delay' 'INFO server'
-    printf '%s\n' "$said" | awk -F: -v delay="$(value_of repl-diskless-sync-delay)" -v epoch="$delay_epoch" -v now="$(date +%s)" '
-        $1 == "server_time_usec" { ahead = int($2 / 1000000) - now }
-        END {
-            if (ahead >= -2 && ahead <= 2) ahead = 0 # NTP is more exact than this
-            if (delay + 0 > 100000000 && delay + 0 < 2147483647) printf "%.0f\n", delay + epoch - ahead; else print "-"
-        }'
-)
-
-prefer_held() ( # ADDRESS:PORT: makes it the first choice of the Sentinels
-    secret="shardwright:guard $(shared_password)"
-    talk "${1%:*}" "${1##*:}" 'CONFIG SET replica-priority 1'
-)
 
 release() {
     await_server is_due || return 0
@@ -159,18 +134,12 @@ is_promoted() { says '^role:master' && { [ "$mode" = sentinel ] || ! is_replica;
 # Reads the answer to INFO. The link may have come and gone between two looks. Then a replica knows since when it is down, and
 # one that was promoted knows how far it had followed. An old snapshot has an offset, too, so the server must have received data.
 has_copied() {
-    printf '%s\n' "$said" | awk -F: '
-        $0 == "master_link_status:up" { up = 1 }
-        $1 == "master_link_down_since_seconds" && $2 >= 0 { was_up = 1 }
-        $0 == "role:master" { promoted = 1 }
-        $1 == "second_repl_offset" && $2 > 1 { followed = 1 }
-        $1 == "total_net_repl_input_bytes" && $2 > 0 { received = 1 }
-        END { exit !(up || (received && (was_up || (promoted && followed)))) }'
+    ! says '^master_link_status:up' || return 0
+    says '^total_net_repl_input_bytes:[1-9]' || return 1
+    says '^master_link_down_since_seconds:[0-9]' || { says '^role:master' && says '^second_repl_offset:([2-9]|1[0-9])'; }
 }
 
-has_saved() {
-    talk "$address" "$asked" 'INFO persistence' && ! printf '%s\n' "$said" | grep -qxE 'aof_rewrite_(in_progress|scheduled):1'
-}
+has_saved() { talk "$address" "$asked" 'INFO persistence' && ! says '^aof_rewrite_(in_progress|scheduled):1'; }
 
 value_of() { # NAME: its value in the answer to CONFIG GET
     printf '%s\n' "$said" | awk -v name="$1" '/^\$/ { next } last == name { print } { last = $0 }'

@@ -5,8 +5,7 @@
 # the server has removed its pidfile. So after a crash or a power cut it is still there. `life` names the process of that pidfile.
 # Further lines of the mark tell a deploy with which values of cluster.yml the server was started.
 note_start() { # TOKEN
-    write_file "$running" "$1${layout:+$newline$layout}" ||
-        refuse data-dir-unwritable "$running can't be written" "look at its file system, owner and mode"
+    write_file "$running" "$1${layout:+$newline$layout}" || unwritable "$running"
     printf '%s\n' "$1" >"$life" || refuse run-dir-unwritable "$run can't be written" "deploy again"
 }
 

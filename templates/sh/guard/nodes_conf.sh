@@ -51,7 +51,11 @@ state_of() { # FILE, read as the service's user: sets state and id
     state=${1:-damaged} id=${2-}
 }
 
-write_nodes() { write_as_user "$nodes" "$(cat)"; } # replaces nodes.conf by stdin
+is_node_list() { [ "$(printf '%s\n' "$1" | read_nodes -)" != damaged ]; } # TEXT
+
+revivable_nodes() ( # DATA: prints the copy if `revive_nodes` would use it
+    list=$(synced_nodes "$1") && is_node_list "$list" && printf '%s\n' "$list"
+)
 
 # A server may save nodes.conf while a replica still has another shard ID than its primary. Valkey 8.1.1 then crashes at every
 # start (valkey issue 2171). Newer versions give the replica the ID of its primary, and so does this. Nodes that are saved as each
@@ -69,13 +73,13 @@ aligned_nodes() { # prints nodes.conf with these IDs; fails if no ID changes, or
             }
             if (changed) for (n = 1; n <= NR; n++) print line[n]
         }')
-    [ "$aligned" ] && [ "$(printf '%s\n' "$aligned" | read_nodes -)" != damaged ] && printf '%s\n' "$aligned"
+    [ "$aligned" ] && is_node_list "$aligned" && printf '%s\n' "$aligned"
 }
 
 align_shard_ids() {
     [ -s "$nodes" ] && aligned=$(aligned_nodes) || return 0
     tell "giving replicas the shard ID of their primary in $nodes"
-    printf '%s\n' "$aligned" | write_nodes || tell "$nodes can't be written: starting with it as it is"
+    write_as_user "$nodes" "$aligned" || tell "$nodes can't be written: starting with it as it is"
 }
 
 # If a directory or machine image was copied, nodes.conf belongs to another node. The server would claim to be that node, and
@@ -125,71 +129,8 @@ had_nodes() { # whether a copy shows that this server was a node. A pod has aske
     [ "$platform" = hosts ] && [ -f "$nodes" ] && [ -s "$data/.shardwright-nodes" ]
 }
 
-share_copy() { # After a change of the address, `check_whose` reads it as the service's user.
-    [ "$switch_by" != nothing ] && [ -f "$copy" ] && [ ! -L "$copy" ] || return 0
-    { chgrp "$user" "$copy" && chmod 0640 "$copy"; } ||
-        refuse config-dir-unwritable "$copy can't be given to the group $user" "look at its file system, owner and mode"
-}
-
-say_nodes() { # PORT
-    paths "$1"
-    (read_mark && [ "${was:-$place}" != "$place" ] && printf 'moved\t%s\t%s\t%s\n' "$1" "$was" "${place:-a local disk}")
-    second=$copy
-    [ -s "$copy" ] || second=/dev/null
-    # The empty line also gives a line for a file that can't be read.
-    {
-        read -r state id
-        read -r copied copied_id
-        read -r same
-    } <<EOF
-$({ echo && [ -s "$nodes" ] && as_user cat "$nodes"; } | read_nodes - "$second")
-EOF
-    [ "$state" = whole ] || [ ! -s "$nodes" ] || as_user head -c 1 "$nodes" >/dev/null 2>&1 || state=unreadable
-    ! refused_before || state=damaged id=
-    [ "$state" = whole ] || same=
-    [ -s "$nodes" ] || state=lost id=
-    if [ "$state" != whole ] && list=$(revivable_nodes "$data"); then # its next start needs no help
-        state=whole id=$(printf '%s\n' "$list" | awk '$3 ~ /myself/ { print $1 }')
-    fi
-    [ -s "$copy" ] || copied=lost copied_id=
-    printf 'nodes\t%s\t%s\t%s\t%s\t%s\t%s\n' "$1" "$state" "$id" "$copied" "$copied_id" "$same"
-    ! watcher_is_gone "$data" || printf 'unwatched\t%s\n' "$1"
-}
-
 refuse_missing() { # PORT: fails if a running server has no nodes.conf, even if a copy exists
     [ -s "$nodes" ] ||
         refuse nodes-conf-missing "$nodes is not there, and the server runs: after a restart it would not know its cluster" \
             "let the server write it: CLUSTER SAVECONFIG on port $1"
-}
-
-keep() { # PORT=ID
-    paths "${1%%=*}"
-    state_of "$nodes"
-    refuse_missing "${1%%=*}"
-    [ "$state $id" = "whole ${1#*=}" ] ||
-        refuse nodes-conf-unlike "$nodes is $state and names '$id', wanted ${1#*=}; it was not copied" "deploy again"
-    as_user sync -d "$nodes"
-    # Read it again: the server may have written it in the meantime.
-    list=$(as_user cat "$nodes")
-    if [ "$(printf '%s\n' "$list" | read_nodes -)" = "whole ${1#*=}" ] && ! same_as_copy "$list"; then
-        write_file "$copy" "$list" || refuse config-dir-unwritable "$copy can't be written" "look at its file system, owner and mode"
-    fi
-    share_copy
-}
-
-same_as_copy() { [ -s "$copy" ] && [ "$(printf '%s\n' "$1" | read_nodes - "$copy" | sed -n 3p)" = same ]; } # LIST
-
-restore() { # PORT [ID]
-    paths "$1"
-    check_mark
-    check_owner
-    ! server_runs || refuse node-running "the server on port $1 runs, pid $pid" "stop it first"
-    found=$(read_nodes "$copy" 2>/dev/null)
-    case $found in
-    "whole ${2:-${found#whole }}") ;;
-    *) refuse nodes-conf-unlike "$copy is '${found:-not there}', wanted a whole one${2:+ of $2}" "take one from a backup" ;;
-    esac
-    aside=$nodes.$(date +%Y%m%dT%H%M%S)
-    { { [ ! -e "$nodes" ] || as_user mv "$nodes" "$aside"; } && write_nodes <"$copy"; } ||
-        refuse data-dir-unwritable "$nodes can't be written" "look at its file system, owner and mode"
 }

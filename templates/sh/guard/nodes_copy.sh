@@ -27,8 +27,6 @@ copy_nodes() ( # DATA TOKEN: a copy that can't be kept current is removed
     exit 1
 )
 
-is_node_list() { [ "$(printf '%s\n' "$1" | read_nodes -)" != damaged ]; } # TEXT
-
 # Whether a server that starts with this list could take slots from a newer owner. Otherwise, its old epoch loses.
 # While slots move, a second is enough for them to change their owner. Of two primaries with one epoch, one takes a new epoch.
 may_win_slots() { # LIST
@@ -37,10 +35,6 @@ may_win_slots() { # LIST
         $3 ~ /master/ { primaries[$7]++ }
         END { exit !(moving || primaries[epoch] > 1) }'
 }
-
-revivable_nodes() ( # DATA: prints the copy if `revive_nodes` would use it
-    list=$(synced_nodes "$1") && is_node_list "$list" && printf '%s\n' "$list"
-)
 
 # The copy may lack the last second, in which this server may have been elected, or got slots. The other servers know.
 # If its watcher was gone, it may lack any number of changes.

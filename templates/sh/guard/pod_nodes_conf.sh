@@ -16,7 +16,7 @@ restore_node_list() { # PORT
     if [ "$consensus" = listed ]; then
         keep_aside "$nodes is $state"
         [ ! -e "$nodes" ] || cp "$nodes" "$nodes.damaged" || unusable "$nodes can't be copied"
-        printf '%s\n' "$list" | sed 1d | write_nodes || unusable "$nodes can't be written"
+        write_as_user "$nodes" "${list#*"$newline"}" || unusable "$nodes can't be written"
         tell "$nodes was $state: it was made again from the lists of the other servers"
     elif [ "$state" = damaged ] && { [ "$consensus" = replaced ] || ! has_writes; }; then
         ! has_writes || set_files_aside || unusable "its files can't be moved aside"
@@ -25,15 +25,22 @@ restore_node_list() { # PORT
     fi
 }
 
-pods_like() { # PATTERN: prints the addresses of the other pods whose variables begin like that
-    env | sed -n "/^${pod}_SERVICE_HOST=/d; s/^$1_SERVICE_HOST=//p"
+other_pods() { # shard|cluster: prints their addresses
+    # shellcheck disable=SC3028  # the container has it in its environment
+    pod=$(printf %s "$HOSTNAME" | tr 'a-z-' 'A-Z_')
+    if [ "$1" = shard ]; then prefix=${pod%_*}; else prefix="${pod%_*_*}_[0-9]*"; fi
+    env | sed -n "/^${pod}_SERVICE_HOST=/d; s/^${prefix}_[0-9]*_SERVICE_HOST=//p"
+}
+
+# If the Services were made again, nobody answers at the addresses in nodes.conf. Ask the other pods of the shard.
+find_pods() { # PORT
+    [ -n "$shard" ] && ! grep myself "$nodes" | grep -qF " $(setting cluster-announce-ip):" || return 0
+    shard=$(other_pods shard | sed "s/\$/:$1 slave 0/")
 }
 
 ask_pods() { # PORT: prints `pod`, and whether it belongs to this shard, before the answer of each other pod
-    # shellcheck disable=SC3028  # the container has it in its environment
-    pod=$(printf %s "$HOSTNAME" | tr 'a-z-' 'A-Z_')
-    pods_like "${pod%_*}_[0-9]*" | sed 's/^/sibling /'
-    for where in $(pods_like "${pod%_*_*}_[0-9]*_[0-9]*"); do
+    other_pods shard | sed 's/^/sibling /'
+    for where in $(other_pods cluster); do
         echo pod
         ! talk "$where" "$1" 'CLUSTER NODES' 'CLUSTER INFO' 'CLUSTER MYSHARDID' || printf '%s\n' "$said"
     done

@@ -7,6 +7,13 @@ is_member() { :; } # a new server starts as a replica of nobody
 
 imports() { false; } # there are no slots
 
+prepare() { # PORT of a Sentinel
+    read_conf
+    await_address
+    [ "$platform" = hosts ] || drop_unreadable_copy sentinel --sentinel
+    copy_configuration sentinel
+}
+
 ask_shard() { # PORT
     find_members "$1"
     if is_replica; then
@@ -74,6 +81,25 @@ promote_best() { # elect|promote
     fi
     return 1
 }
+
+# Only those who can read a server's configuration know it.
+shared_password() { grep -E '^(requirepass|masterauth|user) ' "$conf" | sha256sum | cut -c -64; }
+
+ask_saved_at() ( # ADDRESS:PORT of a held replica: prints when its files got their last write, by our clock; or -
+    secret="shardwright:guard $(shared_password)"
+    talk "${1%:*}" "${1##*:}" 'CONFIG GET repl-diskless-sync-delay' 'INFO server'
+    printf '%s\n' "$said" | awk -F: -v delay="$(value_of repl-diskless-sync-delay)" -v epoch="$delay_epoch" -v now="$(date +%s)" '
+        $1 == "server_time_usec" { ahead = int($2 / 1000000) - now }
+        END {
+            if (ahead >= -2 && ahead <= 2) ahead = 0 # NTP is more exact than this
+            if (delay + 0 > 100000000 && delay + 0 < 2147483647) printf "%.0f\n", delay + epoch - ahead; else print "-"
+        }'
+)
+
+prefer_held() ( # ADDRESS:PORT: makes it the first choice of the Sentinels
+    secret="shardwright:guard $(shared_password)"
+    talk "${1%:*}" "${1##*:}" 'CONFIG SET replica-priority 1'
+)
 
 sentinels_idle() ( # MILLISECONDS: whether all that name this server have seen it down so long, and none runs a failover
     secret=$(sentinel_login)
@@ -153,8 +179,7 @@ refresh_sentinels() ( # SENTINELS: they read the priorities and offsets of repli
 # A replica that has no primary refuses syncs. The Sentinels or a deploy set its role later.
 start_as_replica() { # ADDRESS:PORT of its primary, or nothing
     primary=${1:-127.0.0.1:0}
-    printf 'replicaof %s %s\n' "${primary%:*}" "${primary##*:}" >>"$data/started.conf" ||
-        refuse data-dir-unwritable "$data/started.conf can't be written" "look at its file system, owner and mode"
+    printf 'replicaof %s %s\n' "${primary%:*}" "${primary##*:}" >>"$data/started.conf" || unwritable "$data/started.conf"
 }
 
 # Sets `verdict`; `leads`, the Sentinels that name this server; `follow`, another primary that one names; `naming`, all in words.

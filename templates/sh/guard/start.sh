@@ -13,7 +13,6 @@ write_started() {
 }
 
 ask() { # PORT
-    paths "$1"
     read_conf
     # The rest of a takeover would replace what clients write here.
     [ ! -e "$config_root/$1.old-server" ] || [ -e "$config_root/$1.taken-over" ] ||
@@ -27,11 +26,6 @@ ask() { # PORT
     check_nodes "$1"
 }
 
-check() { # PORT
-    ask "$1"
-    write_started
-}
-
 # Sets the seconds after which a waiting guard refuses the start. Service managers try again, unless 5 starts fail within 300 s.
 read_limit() {
     timeout=$(setting cluster-node-timeout)
@@ -39,7 +33,6 @@ read_limit() {
 }
 
 ready() { # PORT
-    paths "$1"
     starting_since=$(date +%s)
     note_end
     try_nodes
@@ -55,7 +48,7 @@ join_shard() { # PORT
     [ "$platform $mode" != 'pods sentinel' ] || address=$(setting replica-announce-ip)
     read_limit
     empty=''
-    revive_nodes "$1"
+    [ "$mode" != cluster ] || revive_nodes "$1"
     drop_old_snapshot "$1"
     replace_damaged "$1"
     ! lacks_data || empty=yes
@@ -69,28 +62,6 @@ join_shard() { # PORT
 has_shard() { # PORT: fails for a single server, and for a Sentinel
     case " $sentinels " in *" $address:$1 "*) return 1 ;; esac
     [ "$mode" != standalone ]
-}
-
-mend_pod() { # PORT: nobody can repair files in a container that does not start
-    read_conf
-    read_limit
-    choose_aof
-    if [ "$mode" = sentinel ]; then
-        address=$(setting replica-announce-ip)
-        restore_role "$1"
-    else
-        revive_nodes "$1"
-        restore_node_list "$1"
-    fi
-    replace_refused "$1"
-}
-
-prepare() { # PORT of a Sentinel
-    paths "$1"
-    read_conf
-    await_address
-    [ "$platform" = hosts ] || drop_unreadable_copy sentinel --sentinel
-    copy_configuration sentinel
 }
 
 # A policy may move the distribution's server to the domain redis_t, which allows only the distribution's paths and ports.
@@ -143,8 +114,7 @@ end_group() {
     while kill -KILL "-$group" 2>/dev/null && [ $((tries -= 1)) -gt 0 ]; do nap 0.02; done
 }
 
-end() { # PORT
-    paths "$1"
+ended() { # PORT
     end_group
     note_end
     [ "$mode" = standalone ] || note_failure
@@ -154,7 +124,6 @@ end() { # PORT
 
 # The way back of a takeover calls this, and talks to the server afterwards.
 handover() { # PORT
-    paths "$1"
     read_conf
     await_own_copy "$address" "$asked" "$data"
     has_shard "$1" && keeps_address || return 0
@@ -170,13 +139,4 @@ prepare_stop() { # PORT
     handover "$1"
     [ "${role-}" != slave ] || dismiss_clients "$address" "$asked" "$pidfile"
     return 0
-}
-
-# Servers that an earlier version started have no mark. Without it, a crash would look like a normal end.
-mark_running() { # PORT
-    paths "$1"
-    check_owner
-    server_runs && [ ! -e "$running" ] || return 0
-    { write_as_user "$life" "$pid" && write_as_user "$running" "$pid"; } ||
-        refuse data-dir-unwritable "$running can't be written" "look at its file system, owner and mode"
 }

@@ -9,8 +9,12 @@ case $switch_by:$verb in
 nothing:* | *: | *:adopt | *:allow | *:keep | *:moved | *:nodes | *:running | *:restore) ;; # these need root, and use `as_user`
 *) now='exec' as_user sh "$0" "$@" ;;
 esac
+case $verb in '' | run) ;; *) paths "${2%%=*}" ;; esac
 case $verb in
-check) check "$2" ;;
+check)
+    ask "$2"
+    write_started
+    ;;
 ask)
     ask "$2"
     [ "$mode" != cluster ] || refuse_missing "$2"
@@ -19,18 +23,17 @@ start)
     ready "$2"
     become "$2"
     ;;
-ready | become | allow | prepare) "$verb" "$2" ;;
+ready | become | allow | prepare | ended) "$verb" "$2" ;;
 handover) prepare_stop "$2" ;;
 run)
     shift
     keep_domain
     exec "$@"
     ;;
-ended) end "$2" ;;
 adopt | keep | moved | nodes | running)
     shift
     case $verb in nodes) verb=say_nodes ;; running) verb=mark_running ;; esac
-    for port in "$@"; do "$verb" "$port"; done
+    for port in "$@"; do paths "${port%%=*}" && "$verb" "$port"; done
     ;;
 restore) restore "$2" "${3-}" ;;
 *)
